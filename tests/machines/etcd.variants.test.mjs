@@ -1,6 +1,7 @@
-// Machines with two disks each, whose etcd loses the data of one member and then of all.
+// Machines whose etcd loses the data of some members or of all, fills up, or has the wrong version.
 
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { test } from "node:test";
 
 import { snippets } from "../docs/markdown.mjs";
@@ -42,4 +43,30 @@ test("the manual's recipe ends etcd's space alarm", async (t) => {
   await cluster.run(`cd a/a.example\n${snippets("docs/operations.md", "Failures", ["sh"])[0]}`);
   await cluster.run("holdfast cluster pause; holdfast cluster resume");
   await cluster.load.verify(url("b"));
+});
+
+test("a member that began to found etcd alone joins the others when they return", async (t) => {
+  const cluster = await new Cluster(t).start();
+  for (const name of "ab") await cluster.kill(name);
+  // Since c cannot reach a, its new etcd gets another id, and the old one ignores it.
+  await cluster.run("ip link set to-a down; mv c/c.example/state/etcd gone");
+  await until("c has the data of a founder", () => existsSync(cluster.path("c/c.example/state/etcd/member/wal")));
+  await cluster.kill("c");
+  await cluster.run("ip link set to-a up");
+  for (const name of "ab") cluster.serve(name);
+  await cluster.untilEtcd("++-");
+  cluster.serve("c");
+  await cluster.run("holdfast cluster wait --nodes 3 --timeout 170s");
+  assert.match(cluster.machines.c.stderr, /not in the etcd that it began to found/);
+  await cluster.load.verify(url("c"));
+});
+
+test("an etcd of the wrong version is named, and rebuilding etcd is not advised", async (t) => {
+  const cluster = await new Cluster(t).start();
+  await cluster.kill("c");
+  await cluster.run("rm -r c/c.example/state/etcd; printf '#!/bin/sh\\necho etcd Version: 3.9.0' > bin/etcd; chmod +x bin/etcd");
+  cluster.serve("c");
+  await cluster.untilFinding(/on c\.example, .*it has etcd 3\.9\.0, but the other members run 3\./);
+  assert.doesNotMatch(await cluster.findings(), /etcd is lost/);
+  await cluster.run("rm bin/etcd; holdfast cluster wait --nodes 3 --timeout 2m");
 });

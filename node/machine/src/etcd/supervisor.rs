@@ -49,6 +49,33 @@ struct Failures {
     had_other_cause: bool,
 }
 
+/// Why the member is not started.
+enum Obstacle {
+    /// The other members have no quorum, and a new etcd may not be founded.
+    NoQuorum(String),
+    /// The cause names its own remedy. Rebuilding etcd would be a wrong one.
+    Other(String),
+}
+
+impl From<String> for Obstacle {
+    fn from(cause: String) -> Self {
+        Self::Other(cause)
+    }
+}
+
+impl Obstacle {
+    fn finding(&self) -> Finding {
+        let (cause, remedy) = match self {
+            Self::NoQuorum(cause) => (
+                cause,
+                "start the other members. If most are gone for good, see \"etcd is lost\" in docs/operations.md",
+            ),
+            Self::Other(cause) => (cause, "it keeps trying: if this lasts, correct that cause"),
+        };
+        Finding::warning("etcd", format!("this machine cannot join etcd yet: {cause}"), remedy)
+    }
+}
+
 impl Supervisor<'_> {
     /// Until `stop`. It must be polled on a thread that lasts, since the child dies with that thread.
     pub(super) async fn run(&self, stop: &CancellationToken) {
@@ -56,10 +83,7 @@ impl Supervisor<'_> {
         let mut failures = Failures::default();
         while let Some(prepared) = stop.run_until_cancelled(self.prepare(&mut failures)).await {
             let began = Instant::now();
-            let remedy = "if most members are gone for good, see \"etcd is lost\" in docs/operations.md";
-            let fault =
-                prepared.as_ref().err().map(|why| format!("this machine cannot join etcd yet: {why}"));
-            self.host.report("etcd", fault.map(|problem| Finding::warning("etcd", problem, remedy)));
+            self.host.report("etcd", prepared.as_ref().err().map(Obstacle::finding));
             match prepared {
                 Err(_) => {}
                 Ok(None) => drop(stop.run_until_cancelled(self.until_seated()).await),
@@ -85,7 +109,7 @@ impl Supervisor<'_> {
     }
 
     /// `None`: this machine has no seat.
-    async fn prepare(&self, failures: &mut Failures) -> Result<Option<Start>, String> {
+    async fn prepare(&self, failures: &mut Failures) -> Result<Option<Start>, Obstacle> {
         let roll = self.members.roll().await.ok();
         let Some(own) = self.members.own() else { return Ok(None) };
         let version = self.installed_version().await?;
@@ -117,8 +141,8 @@ impl Supervisor<'_> {
         Ok(Some(Start { own, version, flags, certificates }))
     }
 
-    async fn found(&self) -> Result<Vec<String>, String> {
-        let token = self.members.founding_token().await?;
+    async fn found(&self) -> Result<Vec<String>, Obstacle> {
+        let token = self.members.founding_token().await.map_err(Obstacle::NoQuorum)?;
         let folder = &self.child.folder;
         let noted = fs::create_dir_all(folder).and_then(|()| fs::write(folder.join(FOUNDING_FILE), &token));
         noted.map_err(|error| format!("cannot write to {}: {error}", folder.display()))?;

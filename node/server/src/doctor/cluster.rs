@@ -109,9 +109,7 @@ fn etcd(status: &StatusResponse) -> Vec<Finding> {
                 format!("run `holdfast cluster retire {host}` again"),
             ));
         } else if !member.healthy && !is_announced {
-            let remedy =
-                format!("start that machine and read its log, or run `holdfast cluster retire {host}`");
-            findings.push(Finding::warning("etcd", format!("etcd is down at {}", member.url), remedy));
+            findings.push(silent_member(status, &member.url));
         }
     }
     let minors = BTreeSet::from_iter(members().filter_map(|member| Some(member.version.rsplit_once('.')?.0)));
@@ -125,6 +123,19 @@ fn etcd(status: &StatusResponse) -> Vec<Finding> {
         ));
     }
     findings
+}
+
+/// The node that answers cannot tell a member that is down from a cut link, but another machine may still reach it.
+fn silent_member(status: &StatusResponse, url: &str) -> Finding {
+    let peers = status.nodes.iter().filter_map(|node| node.details.as_ref()?.machine.as_ref());
+    let mut seen = peers.flat_map(|machine| &machine.etcd_members);
+    if seen.any(|member| member.url == url && member.healthy) {
+        let problem = format!("only some machines reach etcd at {url}");
+        return Finding::warning("etcd", problem, "if this lasts, check the network and the firewalls");
+    }
+    let host = node_cluster::host_of(url);
+    let remedy = format!("start that machine and read its log, or run `holdfast cluster retire {host}`");
+    Finding::warning("etcd", format!("etcd is down at {url}"), remedy)
 }
 
 fn paused(status: &StatusResponse) -> Option<Finding> {

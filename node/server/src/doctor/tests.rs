@@ -89,3 +89,19 @@ fn certificates_warn_from_30_days_unless_acme_is_still_on_time() {
         assert_eq!(found(|it| details(it).certificates.push(certificate)), expected, "{days_left} days");
     }
 }
+
+#[test]
+fn a_member_of_etcd_that_another_machine_reaches_is_not_called_down() {
+    let seen = |healthy| {
+        let member = EtcdMember { url: "https://b:7068".into(), healthy, ..Default::default() };
+        Some(MachineStatus { etcd_members: vec![member], ..Default::default() })
+    };
+    for (is_reached, problem) in
+        [(false, "etcd is down at https://b:7068"), (true, "only some machines reach etcd at https://b:7068")]
+    {
+        let mut status = StatusResponse { machine: seen(false), ..healthy() };
+        details(&mut status).machine = seen(is_reached);
+        examine(&mut status);
+        assert_eq!(Vec::from_iter(status.findings.iter().map(|it| &it.problem)), [problem]);
+    }
+}
