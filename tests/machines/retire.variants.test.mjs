@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { until } from "../harness/wait.mjs";
-import { Cluster, url } from "./cluster.mjs";
+import { Cluster, DELIVER, url } from "./cluster.mjs";
 import { enterLab } from "./lab.mjs";
 
 enterLab();
@@ -69,4 +69,35 @@ test("a lost etcd is founded again while one machine is off, which then joins it
   cluster.serve("c");
   await cluster.run("holdfast cluster wait --nodes 3 --timeout 2m");
   await cluster.load.verify(url("c"));
+});
+
+test("a retired machine gets no keys through an outdated folder, and keeps none of an unfinished rotation", async (t) => {
+  const cluster = await new Cluster(t).start();
+  const rotate = (flags) => `holdfast cluster rotate ${flags} ${DELIVER}`;
+  await cluster.run("cp -r cluster first; holdfast cluster invite d.example");
+  await cluster.install("d");
+  await cluster.run("holdfast cluster wait --nodes 4 --timeout 2m");
+  await cluster.assertRefused(rotate("certificates --folder first"), /nothing was changed: d\.example has no folder here/);
+  await cluster.run(`cp -r cluster second; ${rotate("secrets --step")}; cp -r cluster outdated`);
+  await cluster.assertRefused(rotate("certificates --folder second --timeout 5s"), /nothing was changed.*a data key that its secrets\.toml in this folder lacks/);
+  await cluster.run("holdfast cluster retire d.example --timeout 2m; cp d/d.example/{secrets.toml,ca.pem} .");
+  await cluster.assertRefused(rotate("secrets --yes --folder outdated"), /nothing was delivered: d\.example is drained/);
+  await cluster.assertRefused(rotate("certificates --new-ca --yes --folder outdated"), /nothing was changed: d\.example is drained/);
+  await cluster.run("cmp secrets.toml d/d.example/secrets.toml; cmp ca.pem d/d.example/ca.pem");
+
+  await cluster.kill("d");
+  await cluster.assertRefused(rotate("secrets --yes"), /from before d\.example was retired.*rotate secrets. once more/);
+  assert.match(await cluster.run(rotate("secrets --yes")), /rotation is complete/);
+  const [, ...leaked] = (await cluster.run("grep -o 'hfk_root_[0-9a-f]*' secrets.toml")).trim().split("\n");
+  assert.equal(leaked.length, 1);
+  await cluster.run(`echo ${leaked[0]} > leaked; holdfast cluster pause --token-file leaked && exit 1; test $? = 6`);
+});
+
+test("no rotation begins from a folder that lacks the current disk key or CA", async (t) => {
+  const cluster = await new Cluster(t).start("", "--encrypt");
+  for (const [what, lacking] of [["disk-key", /its disk\.key in this folder lacks/], ["certificates --new-ca", /a CA that this folder lacks/]]) {
+    await cluster.run(`rm -rf outdated; cp -r cluster outdated; holdfast cluster rotate ${what} --yes ${DELIVER}`);
+    await cluster.assertRefused(`holdfast cluster rotate secrets --yes --folder outdated --timeout 5s ${DELIVER}`, lacking);
+    await cluster.run("cmp cluster/secrets.toml outdated/secrets.toml; cmp cluster/secrets.toml a/a.example/secrets.toml");
+  }
 });

@@ -72,7 +72,7 @@ pub mod operator {
     pub use crate::data_key::dependents;
     pub use crate::failure::Failure;
     pub use crate::machines::{host_in, machine_of, named};
-    pub use crate::output::{print, printable, report};
+    pub use crate::output::{print, printable, report, time_text};
 }
 
 /// The name of the running binary, which sets it at its start.

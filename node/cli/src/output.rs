@@ -68,7 +68,7 @@ pub(super) fn details_json(details: &Details) -> Value {
 }
 
 /// `2026-11-22T15:20:26Z`.
-pub(super) fn time_text(unix_ms: u64) -> String {
+pub fn time_text(unix_ms: u64) -> String {
     // The last second that it can write: the year 9999.
     let ms = unix_ms.min(253_402_300_799_000);
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms)).to_string()

@@ -11,6 +11,7 @@ use node_cli::operator::{
 };
 
 use super::check_level;
+use super::rotate::note_retirement;
 use crate::cluster_folder::{ClusterFolder, in_url};
 use crate::init::host;
 
@@ -61,7 +62,10 @@ impl Retire {
             return Ok(());
         }
         // Before the wait, which may be interrupted: a rotation must not hand new secrets to this machine.
-        folder.iter().try_for_each(|folder| folder.mark_retired(machine))?;
+        if let Some(folder) = folder.as_ref().filter(|folder| !folder.is_retired(machine)) {
+            note_retirement(folder, machine)?;
+            folder.mark_retired(machine)?;
+        }
         drop(lock);
         let look = async |within_ms| {
             let (_, status) = client.wire_status(None).await?;

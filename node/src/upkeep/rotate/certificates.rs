@@ -17,6 +17,7 @@ use crate::authority::{Authority, is_private};
 use crate::cluster_folder::ClusterFolder;
 
 const CA: &str = "ca.pem";
+const UNKNOWN_CA: &str = "it uses a CA that this folder lacks: is the folder an outdated copy?";
 /// The phase in which the new CA signs.
 const SWITCH: usize = 1;
 
@@ -79,6 +80,7 @@ impl NewCertificates {
 
 impl Rotation for NewCertificates {
     const NAME: &str = "certificates";
+    const WITHDRAWING: &str = "certificates --new-ca";
 
     fn phases(&self) -> &'static [&'static str] {
         match self.new_ca {
@@ -96,8 +98,14 @@ impl Rotation for NewCertificates {
             return Some(IS_AHEAD);
         }
         let mut used = node.machine.iter().flat_map(|machine| &machine.certificates).chain(private_of(node));
-        used.any(|it| !self.issuers.contains(&it.issuer))
-            .then_some("it uses a CA that this folder lacks: is the folder an outdated copy?")
+        used.any(|it| !self.issuers.contains(&it.issuer)).then_some(UNKNOWN_CA)
+    }
+
+    fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str> {
+        let known = CertificateFacts::read(&source.join(CA)).ok()?;
+        let used = node.machine.iter().flat_map(|machine| &machine.certificates).chain(private_of(node));
+        let mut private = used.filter(|it| is_private(&it.issuer));
+        private.any(|it| known.iter().all(|ca| ca.issuer != it.issuer)).then_some(UNKNOWN_CA)
     }
 
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {

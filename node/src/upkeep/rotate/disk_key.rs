@@ -64,6 +64,12 @@ impl Rotation for NewDiskKey {
         has_other.then_some("it has a key that this folder's disk.key lacks. Unless the folder is an outdated copy, put its keys first in that machine's file, and remove the others once `holdfast doctor` calls them old")
     }
 
+    fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str> {
+        let known = ids(&read(&source.join(DISK_KEY)).ok()?).ok()?;
+        let has_other = node.machine.as_ref()?.disk_keys.iter().any(|id| !known.contains(id));
+        has_other.then_some("it has a key that its disk.key in this folder lacks. Unless the folder is an outdated copy, update that file, or remove it if the key is kept elsewhere")
+    }
+
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {
         folder.write(&format!("{OLD_KEYS}/disk-{}.key", ids(&self.old)?[0]), &self.old)?;
         folder.write_everywhere(DISK_KEY, &if phase == 0 { self.both() } else { self.new.clone() })

@@ -3,6 +3,7 @@
 
 mod certificates;
 mod disk_key;
+mod outdated;
 mod progress;
 mod secrets;
 
@@ -16,7 +17,8 @@ use futures_util::future::LocalBoxFuture;
 use holdfast::{Client, Code, Trust};
 use holdfast_proto::v1::{Check, NodeDetails, NodeStatus, StatusResponse};
 use node_cli::operator::{
-    Failure, Remote, hindered_by, host_in, machine_of, parse_duration, printable, report, until_passed,
+    Failure, Remote, hindered_by, host_in, machine_of, parse_duration, printable, report, time_text,
+    until_passed,
 };
 
 use crate::cluster_folder::{ClusterFolder, in_url};
@@ -70,12 +72,17 @@ enum Kind {
 trait Rotation: serde::Serialize + serde::de::DeserializeOwned {
     /// Its name on the command line.
     const NAME: &str;
+    /// The arguments with which it withdraws the old keys.
+    const WITHDRAWING: &str = Self::NAME;
 
     /// What each phase achieves.
     fn phases(&self) -> &'static [&'static str];
 
     /// Why this folder's files must not be delivered to a node: it has other keys, or is past `phase`.
     fn misfit(&self, phase: usize, node: &NodeDetails) -> Option<&'static str>;
+
+    /// Says so if a node has a key of this kind that its files in `source` lack, while no such rotation is unfinished.
+    fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str>;
 
     /// Writes a phase into the folder. It is called again after an interruption.
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String>;
@@ -140,6 +147,13 @@ impl Rotate {
     }
 }
 
+/// Has each unfinished rotation remember that this machine leaves with its new keys.
+pub(super) fn note_retirement(folder: &ClusterFolder, host: &str) -> Result<(), String> {
+    Progress::<secrets::NewSecrets>::note_retirement(folder, host)?;
+    Progress::<disk_key::NewDiskKey>::note_retirement(folder, host)?;
+    Progress::<certificates::NewCertificates>::note_retirement(folder, host)
+}
+
 impl<R: Rotation> Run<'_, R> {
     async fn finish(mut self) -> Result<(), Failure> {
         let phases = self.progress.rotation.phases();
@@ -167,10 +181,25 @@ impl<R: Rotation> Run<'_, R> {
             self.progress.advance();
         }
         self.progress.end(self.folder)?;
+        self.conclude()
+    }
+
+    /// An operator who rotates after a leak may only have finished an earlier rotation, whose keys have leaked too.
+    fn conclude(&self) -> Result<(), Failure> {
+        let Progress { began_unix_ms, retired_meanwhile, rotation, .. } = &self.progress;
+        if !retired_meanwhile.is_empty() {
+            let hosts = Vec::from_iter(retired_meanwhile.iter().map(String::as_str)).join(" and ");
+            return Err(Failure::precondition(format!(
+                "this finished a rotation from before {hosts} was retired, which has the new keys too: run `holdfast cluster \
+                 rotate {}` once more to withdraw them",
+                R::WITHDRAWING
+            )));
+        }
         report(&format!(
-            "The rotation is complete. Back up {} again. {}\n",
+            "The rotation is complete. Back up {} again. {}\nThe new keys are from {}: after a later leak, rotate once more.\n",
             self.folder.path.display(),
-            self.progress.rotation.advice()
+            rotation.advice(),
+            time_text(*began_unix_ms)
         ));
         Ok(())
     }
@@ -183,11 +212,17 @@ impl<R: Rotation> Run<'_, R> {
             return if self.options.yes { Ok(()) } else { Err(Failure::precondition(warning.to_owned())) };
         };
         super::check_level(&status)?;
-        let fits = |_: &NodeStatus, details: &NodeDetails| {
-            self.progress.rotation.misfit(0, details).map_or(Ok(()), |why| Err(why.to_owned()))
+        self.check_machines(&status).map_err(|why| format!("nothing was changed: {why}"))?;
+        let fits = |node: &NodeStatus, details: &NodeDetails| {
+            self.progress.rotation.misfit(0, details).map_or(Ok(()), |why| Err(why.to_owned()))?;
+            outdated::check_other_keys::<R>(self.folder, &machine_of(node), details)
         };
         self.until_all("nothing was changed", BEGIN_WITHIN.min(self.options.timeout), fits).await?;
         Ok(self.folder.set_members(&super::retire::seats(&status))?)
+    }
+
+    fn check_machines(&self, status: &StatusResponse) -> Result<(), String> {
+        outdated::check_machines(self.folder, &Vec::from_iter(self.nodes(status)))
     }
 
     async fn deliver(&self) -> Result<(), Failure> {
@@ -196,6 +231,7 @@ impl<R: Rotation> Run<'_, R> {
         match self.status().await? {
             None => lagging.extend(self.folder.machines()?.into_iter().map(|host| (host, None))),
             Some(status) => {
+                self.check_machines(&status).map_err(|why| format!("nothing was delivered: {why}"))?;
                 for node in self.nodes(&status) {
                     if let Some(why) =
                         node.details.as_ref().and_then(|it| rotation.misfit(self.progress.phase, it))

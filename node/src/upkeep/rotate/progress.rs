@@ -1,7 +1,10 @@
 //! How far a rotation is. It is stored before each phase's files are written, so no interruption loses a key that was handed out.
 
+use std::collections::BTreeSet;
 use std::fs;
 
+use node_env::Ambient as _;
+use node_env::real::RealAmbient;
 use serde::{Deserialize, Serialize};
 
 use super::Rotation;
@@ -15,12 +18,23 @@ pub(super) struct Progress<R> {
     is_written: bool,
     /// Every node has reported this phase.
     pub(super) is_confirmed: bool,
+    /// When the new keys were drawn. They withdraw nothing that leaked later.
+    pub(super) began_unix_ms: u64,
+    /// The machines that were retired meanwhile, and so have the new keys.
+    pub(super) retired_meanwhile: BTreeSet<String>,
     pub(super) rotation: R,
 }
 
 impl<R: Rotation> Progress<R> {
     pub(super) fn new(rotation: R) -> Self {
-        Self { phase: 0, is_written: false, is_confirmed: false, rotation }
+        Self {
+            phase: 0,
+            is_written: false,
+            is_confirmed: false,
+            began_unix_ms: RealAmbient.unix_ms(),
+            retired_meanwhile: BTreeSet::new(),
+            rotation,
+        }
     }
 
     /// `None`: no such rotation is unfinished.
@@ -31,6 +45,13 @@ impl<R: Rotation> Progress<R> {
         let stored = serde_json::from_str::<Self>(&folder.read(&Self::file())?).ok();
         let stored = stored.filter(|it| it.phase < it.rotation.phases().len());
         stored.map(Some).ok_or_else(|| format!("{} is corrupt, or from a newer version", Self::file()))
+    }
+
+    /// Does nothing unless such a rotation is unfinished.
+    pub(super) fn note_retirement(folder: &ClusterFolder, host: &str) -> Result<(), String> {
+        let Some(mut progress) = Self::load(folder)? else { return Ok(()) };
+        progress.retired_meanwhile.insert(host.to_owned());
+        progress.save(folder)
     }
 
     pub(super) fn is_new(&self) -> bool {

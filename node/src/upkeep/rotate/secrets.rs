@@ -78,6 +78,12 @@ impl Rotation for NewSecrets {
         (!fits).then_some("its secrets are not those of this folder. Unless the folder is an outdated copy, copy its secrets.toml to that machine")
     }
 
+    fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str> {
+        let known = Secrets::read(&source.join(SECRETS)).ok()?.ids().data_keys;
+        let has_other = node.secrets.as_ref()?.data_keys.iter().any(|id| !known.contains(id));
+        has_other.then_some("it has a data key that its secrets.toml in this folder lacks. Unless the folder is an outdated copy, update that file")
+    }
+
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {
         folder.write(&format!("{OLD_KEYS}/secrets-{}.toml", self.old_data_key_id()), &self.old.text())?;
         if phase > 0 {

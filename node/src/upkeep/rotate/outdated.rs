@@ -1,0 +1,68 @@
+//! Recognizes an outdated copy of the cluster's folder. A rotation from one could hand keys to a retired machine, and would leave
+//! no folder with all of the current keys.
+
+use std::collections::BTreeSet;
+
+use holdfast_proto::v1::{NodeDetails, NodeStatus};
+use node_cli::operator::{machine_of, printable};
+
+use super::Rotation;
+use super::certificates::NewCertificates;
+use super::disk_key::NewDiskKey;
+use super::progress::Progress;
+use super::secrets::NewSecrets;
+use crate::cluster_folder::ClusterFolder;
+
+/// Errors unless the folder and the `nodes` that take part agree on which machines there are.
+pub(super) fn check_machines(folder: &ClusterFolder, nodes: &[&NodeStatus]) -> Result<(), String> {
+    let hosts = BTreeSet::from_iter(nodes.iter().map(|node| machine_of(node)));
+    // A standalone node and pods have no folders of their own.
+    if !hosts.iter().any(|host| folder.has_machine(host)) {
+        return Ok(());
+    }
+    for host in hosts.iter().filter(|host| !folder.is_retired(host)) {
+        let mut own = nodes.iter().filter(|node| machine_of(node) == *host);
+        // The cluster knows a retired machine only as drained.
+        let fault = if own.all(|node| node.leaving == "drained") {
+            format!(
+                "{host} is drained, but not retired in this folder. Unless the folder is an outdated copy, run \
+                 `holdfast cluster retire {host}` and stop that machine, or `holdfast cluster undrain {host}`"
+            )
+        } else if !folder.has_machine(host) {
+            format!(
+                "{host} has no folder here. Unless this one is an outdated copy, run `holdfast cluster invite {host}`"
+            )
+        } else {
+            continue;
+        };
+        return Err(printable(&fault));
+    }
+    Ok(())
+}
+
+/// Errors if a node has keys that the folder lacks, of another kind than `R` is about to replace.
+pub(super) fn check_other_keys<R: Rotation>(
+    folder: &ClusterFolder,
+    host: &str,
+    node: &NodeDetails,
+) -> Result<(), String> {
+    check_kind::<NewSecrets>(folder, host, node, R::NAME)?;
+    check_kind::<NewDiskKey>(folder, host, node, R::NAME)?;
+    check_kind::<NewCertificates>(folder, host, node, R::NAME)
+}
+
+fn check_kind<R: Rotation>(
+    folder: &ClusterFolder,
+    host: &str,
+    node: &NodeDetails,
+    skipped: &str,
+) -> Result<(), String> {
+    if R::NAME == skipped {
+        return Ok(());
+    }
+    let fault = match Progress::<R>::load(folder)? {
+        Some(unfinished) => unfinished.rotation.misfit(unfinished.phase, node),
+        None => R::unknown_key(node, &folder.source_of(host)),
+    };
+    fault.map_or(Ok(()), |why| Err(why.to_owned()))
+}
