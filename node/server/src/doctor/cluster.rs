@@ -1,6 +1,6 @@
 //! Findings about the cluster as a whole.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_proto::v1::{Finding, StatusResponse};
@@ -12,7 +12,7 @@ const BACKUP_AGE_MS_MAX: u64 = 2 * DAY_MS;
 const SETTINGS_PERCENT_MAX: u64 = 80;
 
 pub(super) fn findings(status: &StatusResponse) -> impl Iterator<Item = Finding> {
-    let single = [partitions, registry, paused, versions, secrets, backup, settings, access];
+    let single = [partitions, registry, paused, versions, secrets, disk_keys, backup, settings, access];
     single.into_iter().filter_map(|check| check(status)).chain(losses(status)).chain(etcd(status))
 }
 
@@ -169,6 +169,31 @@ fn secrets(status: &StatusResponse) -> Option<Finding> {
         problem,
         "run `holdfast cluster rotate secrets` again, or finish your edit on every machine",
     ))
+}
+
+/// Machines may each have a key of their own. But beside machines that share one, another key is probably a retired one.
+fn disk_keys(status: &StatusResponse) -> Option<Finding> {
+    let mut machines_by_key = BTreeMap::<_, BTreeSet<_>>::new();
+    for node in status.nodes.iter().filter(|node| !is_retired(node)) {
+        let machine = node.details.as_ref().and_then(|details| details.machine.as_ref());
+        match machine.map_or(&[][..], |machine| &machine.disk_keys) {
+            [] => {}
+            [only] => drop(machines_by_key.entry(only).or_default().insert(super::machine_of(node))),
+            // An unfinished rotation has a finding of its own.
+            _ => return None,
+        }
+    }
+    let mut groups = Vec::from_iter(machines_by_key.into_values());
+    groups.sort_by_key(BTreeSet::len);
+    let sharing = groups.pop().filter(|machines| machines.len() > 1)?;
+    let others = BTreeSet::from_iter(groups.into_iter().flatten().filter(|host| !sharing.contains(host)));
+    (!others.is_empty()).then(|| {
+        Finding::warning(
+            "rotation",
+            format!("the disk key of {} is not the one that the other machines share", Vec::from_iter(others).join(" and ")),
+            "if it is from an outdated copy of cluster/, add the current key there: see \"Rotate the disk key by hand\" in docs/rotation.md",
+        )
+    })
 }
 
 fn backup(status: &StatusResponse) -> Option<Finding> {

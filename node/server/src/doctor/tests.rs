@@ -105,3 +105,16 @@ fn a_member_of_etcd_that_another_machine_reaches_is_not_called_down() {
         assert_eq!(Vec::from_iter(status.findings.iter().map(|it| &it.problem)), [problem]);
     }
 }
+
+#[test]
+fn a_disk_key_that_differs_from_a_shared_one_is_found() {
+    for (keys, expected) in [("kkk", ""), ("klm", ""), ("kkl", "warning rotation")] {
+        let give_keys = |status: &mut StatusResponse| {
+            for (node, key) in status.nodes.iter_mut().zip(keys.chars()) {
+                let machine = MachineStatus { disk_keys: vec![key.to_string()], ..Default::default() };
+                node.details.as_mut().unwrap().machine = Some(machine);
+            }
+        };
+        assert_eq!(found(give_keys), expected, "{keys}");
+    }
+}
