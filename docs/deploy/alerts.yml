@@ -159,7 +159,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: A node's clock is over a minute from every other node's
+          summary: A node's clock is over a minute from every other machine's
           do: Follow "A clock is wrong" in docs/operations.md.
       - alert: HoldfastSettingsNearlyFull
         expr: max(holdfast_settings_bytes) > 0.8 * 1048576

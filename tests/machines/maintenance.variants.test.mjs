@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { until } from "../harness/wait.mjs";
 import { Cluster, url } from "./cluster.mjs";
 import { enterLab } from "./lab.mjs";
+import { Clock } from "./procedures/clock.mjs";
 
 enterLab();
 
@@ -46,6 +47,8 @@ class TwoDisks extends Cluster {
 test("a machine's maintenance lasts as long as its process", async (t) => {
   const cluster = await new TwoDisks(t).start();
   await cluster.run("holdfast cluster maintenance b.example --for 1h --timeout 2m");
+  // A second operator's announcement does not shorten the first.
+  await cluster.run("holdfast cluster maintenance b.example --for 1s --timeout 2m");
   await cluster.restartDisk("one");
   await cluster.restartDisk("two", "mv two removed; mkdir two");
   assert.equal(await cluster.inMaintenance(), 2);
@@ -64,4 +67,20 @@ test("a disk's maintenance outlasts its node's restart, and ends with a new disk
   await cluster.restartDisk("one", "mv one removed; mkdir one");
   await cluster.run("holdfast cluster ok-to-stop c.example --timeout 2m");
   assert.equal(await cluster.inMaintenance(), 0);
+});
+
+test("a machine whose clock is ahead is named, and ends no maintenance", async (t) => {
+  const cluster = await new TwoDisks(t).start();
+  const { prelude } = cluster;
+  const clock = new Clock(cluster.path("clock"), 0);
+  cluster.prelude = clock.exports();
+  await cluster.restart("c");
+  cluster.prelude = prelude;
+  await cluster.run(`${WAIT}; holdfast cluster maintenance b.example --for 1h --timeout 2m`);
+  clock.set(-1);
+  await cluster.assertRefused(`holdfast cluster maintenance c.example --for 1h --timeout 10s --endpoint ${url("c")}`, /clocks are 14\d\d minutes apart.*a\.example is far from the clock/);
+  assert.equal(await cluster.inMaintenance(), 2);
+  await cluster.untilFinding(/clock: .*c\.example/);
+  await cluster.run("holdfast cluster maintenance b.example --end; holdfast cluster ok-to-stop c.example --timeout 2m");
+  await cluster.assertRefused("holdfast cluster ok-to-stop b.example --timeout 10s", /c\.example is far from the clock/);
 });

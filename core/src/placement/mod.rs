@@ -34,6 +34,6 @@ pub use plan::{PlanError, REPLICATION_MAX, first_layout};
 pub use repair::{Hold, Repair};
 pub use restore::Restore;
 pub use risk::{Placements, Risk, Space};
-pub use stop::{Occupant, Window};
+pub use stop::{ClockSpan, Occupant, Window};
 pub use waves::WAVE_DEFAULT;
 pub use zones::{Crowding, keep_zones_apart};

@@ -4,6 +4,7 @@ use alloc::string::String;
 
 use super::{Layout, has_majority};
 use crate::ids::{NodeId, Partition};
+use crate::versions::SKEW_MS_MAX;
 
 /// A node's announced absence. Repair waits for it, and checks count it as stopped already.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,6 +26,37 @@ pub struct Occupant {
     pub node: NodeId,
     /// When its process started.
     pub process_started_unix_ms: u64,
+}
+
+/// The clocks of the nodes that stay up. A window begins by the latest and ends by the earliest, so a check never counts it
+/// as shorter than it was announced.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ClockSpan {
+    /// earliest ≤ latest.
+    pub earliest_unix_ms: u64,
+    /// The clock that is furthest ahead.
+    pub latest_unix_ms: u64,
+}
+
+impl ClockSpan {
+    /// Spans this node's clock and the others'.
+    pub fn of(own_unix_ms: u64, others: impl Iterator<Item = u64>) -> Self {
+        let own = Self { earliest_unix_ms: own_unix_ms, latest_unix_ms: own_unix_ms };
+        others.fold(own, |span, unix_ms| Self {
+            earliest_unix_ms: span.earliest_unix_ms.min(unix_ms),
+            latest_unix_ms: span.latest_unix_ms.max(unix_ms),
+        })
+    }
+
+    /// The distance between the earliest and the latest clock.
+    pub fn spread_ms(self) -> u64 {
+        self.latest_unix_ms - self.earliest_unix_ms
+    }
+
+    /// Whether a node may stop. Two replicas whose clocks disagree refuse puts, once no third outvotes one.
+    pub fn agree(self) -> bool {
+        self.spread_ms() < SKEW_MS_MAX
+    }
 }
 
 impl Window {

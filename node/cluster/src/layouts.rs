@@ -176,14 +176,19 @@ impl Cluster {
         self.env.ambient.unix_ms()
     }
 
-    /// The maintenance windows that have not ended, by the node that each covers now.
+    /// The maintenance windows that have not ended by this node's clock.
     pub fn open_windows(&self, upkeep: &Upkeep) -> BTreeMap<NodeId, Window> {
+        self.windows_open_at(upkeep, self.unix_ms())
+    }
+
+    /// The maintenance windows that have not ended at this time, by the node that each covers now.
+    pub fn windows_open_at(&self, upkeep: &Upkeep, unix_ms: u64) -> BTreeMap<NodeId, Window> {
         let Some(view) = self.view() else { return BTreeMap::new() };
         let known = view.known_nodes();
         let open = upkeep.windows.iter().filter_map(|(node, window)| {
             // The node may have come back at another address.
             let address = view.nodes.get(node).map_or(&window.peer_address, |entry| &entry.peer_address);
-            let holder = window.holder(*node, self.unix_ms(), view.occupant_of(address))?;
+            let holder = window.holder(*node, unix_ms, view.occupant_of(address))?;
             known.contains(&holder).then(|| (holder, window.clone()))
         });
         open.collect()
@@ -224,12 +229,24 @@ impl Cluster {
 
     /// How far this node's clock is from the nearest trusted one of a peer. `None`: it knows none.
     pub fn clock_offset_ms(&self) -> Option<u64> {
-        let (own, now) = (self.env.ambient.unix_ms(), Instant::now());
-        self.view()?
+        self.nearest_clock_ms(self.view()?.nodes.keys())
+    }
+
+    /// As [`Self::clock_offset_ms`], but without the other disks of this process, which read the same clock.
+    pub fn machine_clock_offset_ms(&self) -> Option<u64> {
+        let view = self.view()?;
+        let own = view.nodes.get(&self.me)?;
+        let others = view
             .nodes
-            .keys()
-            .filter_map(|node| Some(self.peers.links.get(*node)?.unix_ms(now)?.abs_diff(own)))
-            .min()
+            .iter()
+            .filter(|(_, entry)| !entry.is_in_process(&own.peer_address, own.process_started_unix_ms));
+        self.nearest_clock_ms(others.map(|(node, _)| node))
+    }
+
+    fn nearest_clock_ms<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> Option<u64> {
+        let own_unix_ms = self.env.ambient.unix_ms();
+        let now = Instant::now();
+        nodes.filter_map(|node| Some(self.peers.links.get(*node)?.unix_ms(now)?.abs_diff(own_unix_ms))).min()
     }
 
     /// The worker of [`Self::own_clock`].

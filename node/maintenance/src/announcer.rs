@@ -77,17 +77,30 @@ impl Announcer {
         if nodes.is_empty() || change.duration_ms > MAINTENANCE_MS_MAX {
             return Err(Invalid::new("maintenance needs at least one node, and lasts at most 30 days").into());
         }
-        upkeep.windows = self.cluster.open_windows(upkeep);
         if change.duration_ms == 0 {
-            upkeep.windows.retain(|node, _| !nodes.contains(node));
+            let named = BTreeSet::from_iter(
+                nodes.iter().filter_map(|node| Some(&view.nodes.get(node)?.peer_address)),
+            );
+            upkeep
+                .windows
+                .retain(|node, window| !nodes.contains(node) && !named.contains(&window.peer_address));
             return Ok(v1::CheckResult::default());
         }
-        let result = self.checker.check(&check).await?;
-        if result == v1::CheckResult::default() {
-            let until_unix_ms = self.cluster.unix_ms() + change.duration_ms;
-            for node in &nodes {
-                upkeep.windows.insert(*node, window_of(view, *node, &nodes, until_unix_ms));
+        let (result, clocks) = self.checker.check_with_clocks(&check).await?;
+        if result != v1::CheckResult::default() {
+            return Ok(result);
+        }
+        // Ended windows are dropped only here, where the check has confirmed the clocks.
+        upkeep.windows = self.cluster.windows_open_at(upkeep, clocks.earliest_unix_ms);
+        let until_unix_ms = clocks.latest_unix_ms.saturating_add(change.duration_ms);
+        for node in &nodes {
+            let mut window = window_of(view, *node, &nodes, until_unix_ms);
+            // Another operator may hold a longer or a wider one.
+            if let Some(held) = upkeep.windows.get(node) {
+                window.until_unix_ms = window.until_unix_ms.max(held.until_unix_ms);
+                window.is_for_process |= held.is_for_process;
             }
+            upkeep.windows.insert(*node, window);
         }
         Ok(result)
     }
@@ -151,10 +164,8 @@ impl Announcer {
 fn window_of(view: &ClusterView, node: NodeId, named: &BTreeSet<NodeId>, until_unix_ms: u64) -> Window {
     let peer_address = view.nodes.get(&node).map(|entry| entry.peer_address.clone()).unwrap_or_default();
     let process_started_unix_ms = view.occupant_of(&peer_address).map_or(0, |it| it.process_started_unix_ms);
-    let mut siblings = view.nodes.values().filter(|entry| {
-        host_of(&entry.peer_address) == host_of(&peer_address)
-            && entry.process_started_unix_ms == process_started_unix_ms
-    });
+    let mut siblings =
+        view.nodes.values().filter(|entry| entry.is_in_process(&peer_address, process_started_unix_ms));
     let is_for_process = siblings
         .all(|entry| view.occupant_of(&entry.peer_address).is_some_and(|it| named.contains(&it.node)));
     Window { until_unix_ms, process_started_unix_ms, peer_address, is_for_process }

@@ -400,6 +400,7 @@ impl AntiEntropy {
         v1::CensusReply {
             confirmed: Some(Bytes::copy_from_slice(confirmed.as_bytes())),
             suspected: suspected.iter().map(|node| node.to_bytes().to_vec().into()).collect(),
+            unix_ms: Some(self.cluster.unix_ms()),
             ..v1::CensusReply::default()
         }
     }

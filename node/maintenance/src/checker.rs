@@ -9,7 +9,8 @@ use futures_util::future::{join, join_all};
 use holdfast_core::error::Error;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::placement::Leaving;
+use holdfast_core::placement::{ClockSpan, Leaving};
+use holdfast_core::versions::SKEW_MS_MAX;
 use holdfast_proto::v1;
 use node_cluster::{Cluster, ClusterView, PeerReports, host_of, no_layout};
 
@@ -34,6 +35,14 @@ struct Evidence {
 impl Checker {
     /// Errors for an unknown node, and until there is a layout.
     pub async fn check(&self, check: &v1::Check) -> Result<v1::CheckResult, Error> {
+        Ok(self.check_with_clocks(check).await?.0)
+    }
+
+    /// As [`Self::check`], with the clocks by which a maintenance is timed.
+    pub(crate) async fn check_with_clocks(
+        &self,
+        check: &v1::Check,
+    ) -> Result<(v1::CheckResult, ClockSpan), Error> {
         let view = self.cluster.view().ok_or_else(no_layout)?;
         let mut stopping = known_ids(&view, &check.stopping)?;
         // The status that accompanies the answer must not predate the question either.
@@ -46,8 +55,10 @@ impl Checker {
         let (replies, upkeep) = join(join_all(replies), self.cluster.registry.upkeep()).await;
         let replies = replies.into_iter().flatten().collect();
         let mut evidence = Evidence { view, replies, result: v1::CheckResult::default() };
+        let own_unix_ms = self.cluster.unix_ms();
+        let clocks = evidence.clocks_without(&stopping, own_unix_ms);
         let windows = match upkeep {
-            Ok((upkeep, _)) => self.cluster.open_windows(&upkeep),
+            Ok((upkeep, _)) => self.cluster.windows_open_at(&upkeep, clocks.earliest_unix_ms),
             Err(error) => {
                 evidence
                     .result
@@ -60,6 +71,7 @@ impl Checker {
         if stopping.is_empty() {
             evidence.check_health();
         } else {
+            evidence.check_clocks(clocks, own_unix_ms);
             stopping.extend(&announced);
             evidence.check_quorums(&stopping);
             evidence.check_links(&stopping);
@@ -73,7 +85,7 @@ impl Checker {
         if !evidence.result.obstacles.is_empty() {
             evidence.name(announced, "in maintenance");
         }
-        Ok(evidence.result)
+        Ok((evidence.result, clocks))
     }
 }
 
@@ -118,6 +130,25 @@ impl Evidence {
                 "the remaining replicas of {doubtful} partitions are not confirmed to be in sync"
             ));
         }
+    }
+
+    /// This node's clock always counts, since it dates the maintenance.
+    fn clocks_without(&self, stopping: &BTreeSet<NodeId>, own_unix_ms: u64) -> ClockSpan {
+        let staying = self.replies.iter().filter(|(node, _)| !stopping.contains(node));
+        ClockSpan::of(own_unix_ms, staying.filter_map(|(_, reply)| reply.unix_ms))
+    }
+
+    fn check_clocks(&mut self, clocks: ClockSpan, own_unix_ms: u64) {
+        if clocks.agree() {
+            return;
+        }
+        let minutes = clocks.spread_ms() / 60_000;
+        self.result.obstacles.push(format!("the nodes' clocks are {minutes} minutes apart"));
+        let is_far = |at: u64| 2 * at.abs_diff(own_unix_ms) >= SKEW_MS_MAX;
+        self.name(
+            self.answering(|reply| reply.unix_ms.is_some_and(is_far)),
+            "far from the clock of the node that answers",
+        );
     }
 
     /// Two replicas that answer this node may still be cut off from each other.

@@ -73,7 +73,7 @@ impl Reporter {
             scrub_percent: scrubbed.percent,
             scrub_late: scrubbed.is_late,
             clock_jump_ms: self.cluster.own_clock.read().err().unwrap_or(0),
-            clock_offset_ms: self.cluster.clock_offset_ms().unwrap_or(0),
+            clock_offset_ms: self.cluster.machine_clock_offset_ms().unwrap_or(0),
             copied_bytes: self.pacer.copied_bytes(),
             copy_rate_max: self.pacer.bytes_per_s_max(),
             operations: strain.operations,

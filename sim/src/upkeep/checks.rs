@@ -8,10 +8,14 @@ use holdfast_proto::v1::{ChangeLayoutRequest, Check, CheckResult, MaintenanceCha
 use tokio::time::{Instant, sleep};
 
 use super::{Checked, Upkeep, ensure};
+use crate::run::Failure;
 use crate::world::{Job, partition_of};
 
 /// How long an operator waits for a yes that may never come.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Longer than any call, and shorter than the tolerated skew of the clocks.
+const MAINTENANCE_MS: u64 = 600_000;
 
 /// A yes, or the reasons for a no.
 type Answer = Result<(), String>;
@@ -46,6 +50,27 @@ impl Upkeep<'_> {
         let allowed = machines.into_iter().zip(&answers).filter(|(_, answer)| answer.is_ok());
         let allowed = Vec::from_iter(allowed.flat_map(|(nodes, _)| nodes));
         ensure(!allowed.is_empty(), "stuck", || format!("neither operator gets a yes: {answers:?}"))?;
+        self.stop(&allowed)
+    }
+
+    /// A second operator asks a machine by whose clock the first one's maintenance is over.
+    pub(super) fn ask_by_wrong_clock(&mut self) -> Checked {
+        self.recover()?;
+        let mut allowed = self.any_machine();
+        let job = self.begin(Question::Maintenance, &allowed, PATIENCE);
+        self.world.wait(job).map_err(|reasons| Failure::of_oracle("stuck", reasons))?;
+        let wrong = self.any_machine();
+        // The nodes tolerate the first skew, and not the second.
+        let ahead_ms = self.random.pick(&[MAINTENANCE_MS + 60_000, 12 * MAINTENANCE_MS]).cast_signed();
+        wrong.iter().for_each(|node| self.world.clock(node).jump(ahead_ms));
+        let second = self.any_machine();
+        let question = self.random.pick(&[Question::Check, Question::Maintenance]);
+        let job = self.begin_at(wrong[0].clone(), question, &second, PATIENCE);
+        if self.world.wait(job).is_ok() {
+            allowed.extend(second);
+        }
+        wrong.iter().for_each(|node| self.world.clock(node).jump(-ahead_ms));
+        self.monitor();
         self.stop(&allowed)
     }
 
@@ -99,13 +124,23 @@ impl Upkeep<'_> {
 
     /// Polls any running node, as the commands do.
     pub(super) fn begin(&mut self, question: Question, nodes: &[String], patience: Duration) -> Job<Answer> {
-        let stopping = self.ids_of(nodes);
         let mut asked = self.world.nodes();
         let first = self.random.index(asked.len());
         asked.rotate_left(first);
         asked.sort_by_key(|node| !self.world.is_running(node));
+        self.begin_at(asked.swap_remove(0), question, nodes, patience)
+    }
+
+    fn begin_at(
+        &mut self,
+        asked: String,
+        question: Question,
+        nodes: &[String],
+        patience: Duration,
+    ) -> Job<Answer> {
+        let stopping = self.ids_of(nodes);
         self.world.spawn("c0", async move |client| {
-            let client = client.only(&asked[0]);
+            let client = client.only(&asked);
             client.use_endpoints_only();
             let since = Instant::now();
             loop {
@@ -114,7 +149,7 @@ impl Upkeep<'_> {
                 match question.ask(&client, check).await {
                     Ok(result) if result == CheckResult::default() => return Ok(()),
                     answer if since.elapsed() > patience => {
-                        return Err(format!("{} answers {answer:?}", asked[0]));
+                        return Err(format!("{asked} answers {answer:?}"));
                     }
                     _ => sleep(Duration::from_millis(250)).await,
                 }
@@ -131,7 +166,7 @@ impl Question {
                 Ok(status.check.expect("these nodes check"))
             }
             Self::Maintenance => {
-                let maintenance = Some(MaintenanceChange { check: Some(check), duration_ms: 3_600_000 });
+                let maintenance = Some(MaintenanceChange { check: Some(check), duration_ms: MAINTENANCE_MS });
                 client.announce(ChangeLayoutRequest { maintenance, ..Default::default() }).await
             }
         }

@@ -1,11 +1,11 @@
-//! Generated upkeep of machines with several disks: absences, full and swapped disks, and an operator who acts on every yes.
+//! Generated upkeep of machines with several disks: absences, full and swapped disks, wrong clocks, and an operator who acts on every yes.
 //! Each disk is a node, and each machine a zone.
 //!
 //! The oracles:
 //!
 //! * `stop`: after a yes from `ok-to-stop` or `maintenance`, a quorum of the other disks holds every key, and serves it.
 //! * `wait`: after a yes from `cluster wait`, every disk runs and holds all its keys.
-//! * `repair`: repair sends no disk more than fits, and never leaves a quorum on one machine. Maintenance suspends repair.
+//! * `repair`: repair sends no disk more than fits, has no put refused, and never leaves a quorum on one machine. Maintenance suspends repair.
 //! * `stuck`: a healthy cluster gets a yes, and an absence is repaired where there is room.
 
 mod absence;
@@ -25,7 +25,7 @@ use crate::workload::{Verb, keys};
 use crate::world::{Mode, World};
 
 /// The names of its calls in plans, with their weights.
-pub(crate) const CALLS: [(&str, usize); 10] = [
+pub(crate) const CALLS: [(&str, usize); 11] = [
     ("ok_to_stop", 2),
     ("stay_away", 3),
     ("crash", 2),
@@ -35,6 +35,7 @@ pub(crate) const CALLS: [(&str, usize); 10] = [
     ("swap_disk", 1),
     ("cut", 1),
     ("two_operators", 1),
+    ("wrong_clock", 1),
     ("wait", 2),
 ];
 
@@ -89,6 +90,7 @@ impl Upkeep<'_> {
             "wait" => return self.wait(checks::PATIENCE).map(drop),
             "stay_away" => return self.stay_away(&nodes),
             "two_operators" => return self.two_operators(),
+            "wrong_clock" => return self.ask_by_wrong_clock(),
             "crash" => self.switch_off(&nodes),
             "return" => self.switch_on(),
             "miss_writes" => {

@@ -105,7 +105,7 @@ scenario!(of_two_that_are_up_dates_nothing, WorldOptions::default(), |world| {
     // Downtime could explain an hour, so neither node knows which clock is wrong.
     restart_ahead(world, 3_600_000);
     assert_eq!(["kept", "plain"].map(|bucket| put(world, bucket)), [const { Err(Code::Unavailable) }; 2]);
-    assert!(warnings(world).contains("from every other node"));
+    assert!(warnings(world).contains("from every other machine"));
     restart_ahead(world, YEAR_MS);
     for bucket in ["kept", "plain"] {
         assert!(put(world, bucket).unwrap() < began + 600_000);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_core::background::Amount;
 use holdfast_core::ids::NodeId;
-use holdfast_core::placement::{Hold, Layout, Leaving, Occupant, Repair, Window, first_layout};
+use holdfast_core::placement::{ClockSpan, Hold, Layout, Leaving, Occupant, Repair, Window, first_layout};
 
 use super::nodes;
 
@@ -100,4 +100,14 @@ fn maintenance_ends_with_its_time_its_process_or_its_only_disk() {
         assert_eq!(window.holder(old, 99, there(new, 8)), None);
         assert_eq!(window.holder(old, 99, there(new, 7)), is_for_process.then_some(new));
     }
+}
+
+#[test]
+fn clocks_agree_only_if_every_pair_does() {
+    let minute = 60_000;
+    let span = |others: [u64; 2]| ClockSpan::of(20 * minute, others.into_iter().map(|at| at * minute));
+    assert_eq!(span([13, 27]), ClockSpan { earliest_unix_ms: 13 * minute, latest_unix_ms: 27 * minute });
+    assert!(span([13, 27]).agree());
+    assert!(!span([10, 30]).agree());
+    assert!(!span([35, 35]).agree());
 }

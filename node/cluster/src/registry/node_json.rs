@@ -4,6 +4,8 @@ use holdfast_core::error::Invalid;
 use holdfast_core::feature_level::FeatureLevel;
 use serde::{Deserialize, Serialize};
 
+use crate::view::host_of;
+
 /// Longest registration, in bytes of JSON. A usual one has about 300.
 pub const NODE_BYTES_MAX: usize = 4096;
 /// Longest address or URL, in bytes (the longest DNS name has 253, then scheme, port and a short path).
@@ -65,6 +67,12 @@ struct NodeJson {
 }
 
 impl NodeEntry {
+    /// Whether this node is in the process that started at that time, on the host of that address.
+    pub fn is_in_process(&self, peer_address: &str, process_started_unix_ms: u64) -> bool {
+        self.process_started_unix_ms == process_started_unix_ms
+            && host_of(&self.peer_address) == host_of(peer_address)
+    }
+
     /// The JSON. Errors when a field breaks its limit.
     pub fn encode(&self) -> Result<String, Invalid> {
         self.check()?;

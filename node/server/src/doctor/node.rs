@@ -40,7 +40,7 @@ fn presence(node: &NodeStatus, now_unix_ms: u64) -> Option<Finding> {
     if node.maintenance_until_unix_ms > 0 {
         let minutes = node.maintenance_until_unix_ms.saturating_sub(now_unix_ms).div_ceil(60_000);
         let remedy = format!(
-            "it ends with the next start there, or with `holdfast cluster maintenance {machine} --end`"
+            "it ends once Holdfast has restarted there with all its disks, or with `holdfast cluster maintenance {machine} --end`"
         );
         return Some(Finding::warning(
             "maintenance",
@@ -93,7 +93,7 @@ fn clock(node: &NodeStatus, report: &NodeReport) -> Option<Finding> {
     }
     (report.clock_offset_ms >= SKEW_MS_MAX).then(|| {
         let problem = format!(
-            "{subject} is {} minutes or more from every other node's",
+            "{subject} is {} minutes or more from every other machine's",
             report.clock_offset_ms / 60_000
         );
         Finding::warning("clock", problem, "check `date -u` there, and run NTP")
