@@ -31,7 +31,7 @@ pub use change::{has_majority, next_layout, next_layout_sparing};
 pub use layout::{Layout, Leaving, Member, PartitionLayout};
 pub use loss::Loss;
 pub use plan::{PlanError, REPLICATION_MAX, first_layout};
-pub use repair::{Hold, Repair};
+pub use repair::{Hold, Repair, receivable_bytes};
 pub use restore::Restore;
 pub use risk::{Placements, Risk, Space};
 pub use stop::{ClockSpan, Occupant, Window};

@@ -36,10 +36,16 @@ pub struct Repair<'a> {
     pub full: &'a BTreeSet<NodeId>,
     /// The absent nodes at whose address a new node answers.
     pub replaced: &'a BTreeSet<NodeId>,
-    /// Each node's free bytes above its reserve.
+    /// Each node's [`receivable_bytes`].
     pub usable_bytes: BTreeMap<NodeId, u64>,
     /// What each node holds, by partition.
     pub amounts: BTreeMap<NodeId, Vec<Amount>>,
+}
+
+/// How much a disk can receive and still take puts. The checkpoints after a copy grow the index too, and the store allows a
+/// quarter of its reserve for that.
+pub fn receivable_bytes(free_bytes: u64, reserve_bytes: u64) -> u64 {
+    free_bytes.saturating_sub(reserve_bytes).saturating_sub(reserve_bytes / 4)
 }
 
 impl Layout {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::placement::receivable_bytes;
 use holdfast_proto::v1;
 use node_cluster::Cluster;
 use node_env::Disk;
@@ -24,7 +25,7 @@ pub(crate) struct Holdings {
     pub(crate) amounts: Vec<Amount>,
     /// Bytes a second that it copies at most.
     pub(crate) copy_rate_max: Option<u64>,
-    /// Its free bytes above its reserve.
+    /// The bytes that it can receive and still take puts.
     pub(crate) usable_bytes: u64,
 }
 
@@ -124,7 +125,8 @@ impl Reporter {
             let amounts: Vec<_> =
                 records.into_iter().zip(bytes).map(|(records, bytes)| Amount { records, bytes }).collect();
             let v1::NodeReport { copy_rate_max, free_bytes, reserve_bytes, .. } = report?;
-            let usable_bytes = free_bytes.saturating_sub(reserve_bytes.unwrap_or(self.store.reserve_bytes()));
+            let usable_bytes =
+                receivable_bytes(free_bytes, reserve_bytes.unwrap_or(self.store.reserve_bytes()));
             (amounts.len() == usize::from(Partition::COUNT))
                 .then_some((node, Holdings { amounts, copy_rate_max, usable_bytes }))
         });

@@ -15,8 +15,8 @@ use crate::world::partition_of;
 
 /// The size of the objects that give repair something to copy. Each disk holds about twelve.
 pub(super) const BALLAST_BYTES: usize = 100 << 10;
-/// Seldom room enough for a share of another disk.
-const TIGHT_BYTES: usize = 300 << 10;
+/// The room on a tight disk. A share of a fourth machine needs about 1 MiB with its margins, so these lie on both sides of that.
+const TIGHT_BYTES: [usize; 3] = [700 << 10, 1100 << 10, 1500 << 10];
 
 impl Upkeep<'_> {
     pub(super) fn stay_away(&mut self, nodes: &[String]) -> Checked {
@@ -33,8 +33,10 @@ impl Upkeep<'_> {
             self.switch_off(std::slice::from_ref(node));
             self.world.run_for(self.random.log_ms(1, 1_000));
         }
+        // Not from `self.random`, whose later draws the kept plans depend on.
+        let room_bytes = self.world.random(&format!("room in {}", before.version)).pick(&TIGHT_BYTES);
         if is_tight {
-            self.world.nodes().iter().for_each(|node| self.leave_room(node, TIGHT_BYTES));
+            self.world.nodes().iter().for_each(|node| self.leave_room(node, room_bytes));
         }
         self.monitor();
         self.world.run_for(Duration::from_millis(self.plan.lease_ttl_ms + self.plan.out_after_ms + 8_000));
@@ -44,14 +46,14 @@ impl Upkeep<'_> {
         if is_announced || machines_left < 3 {
             ensure(!is_given_up, "repair", || format!("{nodes:?} are given up, instead of waited for"))?;
         } else if is_tight {
-            self.check_room(&before)?;
+            self.check_room(&before, room_bytes)?;
         } else {
             ensure(is_given_up, "stuck", || format!("nothing is repaired away from {nodes:?}"))?;
         }
         self.check_spread()?;
         if is_given_up || self.random.one_in(2) {
-            self.make_room();
             self.check_served("repair")?;
+            self.make_room();
             return self.ask();
         }
         self.come_back(nodes, before.version)
@@ -62,7 +64,7 @@ impl Upkeep<'_> {
     }
 
     /// A status makes a node probe its idle links, which it would otherwise do only within 20 s.
-    fn monitor(&mut self) {
+    pub(super) fn monitor(&mut self) {
         self.world.run_for(Duration::from_secs(1));
         let mut running = self.world.nodes();
         running.retain(|node| self.world.is_running(node));
@@ -72,7 +74,7 @@ impl Upkeep<'_> {
     }
 
     /// No layout since `before` may send a disk more than it has room for.
-    fn check_room(&self, before: &Layout) -> Checked {
+    fn check_room(&self, before: &Layout, room_bytes: usize) -> Checked {
         let ballast = Vec::from_iter(
             self.acknowledged.keys().filter(|key| key.starts_with("ballast")).map(|key| partition_of(key)),
         );
@@ -83,7 +85,7 @@ impl Upkeep<'_> {
                         && !before.partition(**at).replicas.contains(node)
                 };
                 let bytes = ballast.iter().filter(is_sent).count() * BALLAST_BYTES;
-                ensure(bytes <= TIGHT_BYTES, "repair", || {
+                ensure(bytes <= room_bytes, "repair", || {
                     format!("layout {} overfills {node} with {bytes} bytes", layout.version)
                 })?;
             }
