@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::check::{LOOK_TIMEOUT, until_passed, without};
 use super::failure::Failure;
-use super::machines::machine_of;
+use super::machines::{host_in, machine_of};
 use super::output::{duration_text, print, print_json, time_text};
 use super::{Connection, Credentials};
 
@@ -184,6 +184,8 @@ fn status_text(status: &ClusterStatus, wire: &v1::StatusResponse) -> String {
     ]);
     for (node, more) in status.nodes.iter().zip(&wire.nodes) {
         let maintenance = if more.maintenance_until_unix_ms > 0 { ", in maintenance" } else { "" };
+        let state =
+            if holds_only_seat(wire, more) { "drained, but in etcd" } else { state_text(status, node) };
         let number = |count: u32| Cell::new(count).set_alignment(CellAlignment::Right);
         let told = |text: fn(NodeReport) -> String| {
             Cell::new(node.report.map_or_else(|| "?".to_owned(), text)).set_alignment(CellAlignment::Right)
@@ -192,7 +194,7 @@ fn status_text(status: &ClusterStatus, wire: &v1::StatusResponse) -> String {
             Cell::new(node.node_id),
             Cell::new(&node.client_url),
             Cell::new(&node.zone),
-            Cell::new([state_text(status, node), maintenance].concat()),
+            Cell::new([state, maintenance].concat()),
             number(node.replica_of),
             number(node.leads),
             told(|report| BinaryBytes(report.bytes).to_string()),
@@ -254,6 +256,16 @@ fn status_text(status: &ClusterStatus, wire: &v1::StatusResponse) -> String {
         writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
     }
     text
+}
+
+/// Whether the node's whole machine is drained, and still runs a member of etcd. Only `ok-to-stop` can tell if it may stop.
+fn holds_only_seat(status: &v1::StatusResponse, node: &v1::NodeStatus) -> bool {
+    let host = machine_of(node);
+    let mut members = status.machine.iter().flat_map(|machine| &machine.etcd_members);
+    let mut own = status.nodes.iter().filter(|other| machine_of(other) == host);
+    node.reachable
+        && members.any(|member| host_in(&member.url) == host)
+        && own.all(|other| other.leaving == "drained" && other.replica_of == 0)
 }
 
 /// As commands take it.
