@@ -70,3 +70,19 @@ test("an etcd of the wrong version is named, and rebuilding etcd is not advised"
   assert.doesNotMatch(await cluster.findings(), /etcd is lost/);
   await cluster.run("rm bin/etcd; holdfast cluster wait --nodes 3 --timeout 2m");
 });
+
+test("no member may stop while the other two cannot reach each other", async (t) => {
+  const cluster = await new Cluster(t).start();
+  const atB = `--endpoint ${url("b")}`;
+  // As long as b leads, every member is healthy.
+  await cluster.run(`cd b/b.example; export ETCDCTL_CACERT=ca.pem ETCDCTL_CERT=etcd-cert.pem ETCDCTL_KEY=etcd-key.pem
+    id=$(etcdctl --endpoints https://b.example:7068 member list | grep b.example | cut -d, -f1)
+    etcdctl --endpoints https://a.example:7068,https://b.example:7068,https://c.example:7068 move-leader $id`);
+  for (const ports of ["7069", "7068, 7069"]) {
+    await cluster.run(`nsenter --net=/run/netns/c nft 'add table inet cut; add chain inet cut in { type filter hook input priority 0; }; add rule inet cut in ip saddr 192.0.2.1 tcp dport { ${ports} } drop'`);
+    await cluster.assertRefused(`holdfast cluster maintenance b.example --for 1h --timeout 20s ${atB}`, /a\.example does not reach etcd at https:..c\.example/);
+    assert.match(await cluster.run(`holdfast doctor ${atB} || test $? = 1`), /only some machines reach etcd at https:..c\.example/);
+    await cluster.run(`nsenter --net=/run/netns/c nft delete table inet cut; holdfast cluster ok-to-stop b.example --timeout 2m ${atB}`);
+  }
+  assert.doesNotMatch(cluster.machines.b.stderr, /rejected connection/);
+});

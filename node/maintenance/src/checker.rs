@@ -12,11 +12,15 @@ use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::{ClockSpan, Leaving};
 use holdfast_core::versions::SKEW_MS_MAX;
 use holdfast_proto::v1;
-use node_cluster::{Cluster, ClusterView, PeerReports, host_of, no_layout};
+use node_cluster::{Cluster, ClusterView, PeerReports, no_layout};
 
+use crate::etcd_check::{EtcdCheck, Poll};
 use crate::layout_editor::known_ids;
 use crate::risks::needless_risk;
 use crate::survey::Survey;
+
+/// While an operator waits, the reports bring each machine's next poll of etcd.
+const REPORT_AGE_MAX: Duration = Duration::from_millis(500);
 
 /// Checks the cluster for an operator.
 pub struct Checker {
@@ -46,7 +50,8 @@ impl Checker {
         let view = self.cluster.view().ok_or_else(no_layout)?;
         let mut stopping = known_ids(&view, &check.stopping)?;
         // The status that accompanies the answer must not predate the question either.
-        self.reports.refresh_reports(Duration::from_millis(check.within_ms), v1::Report::default()).await;
+        let report_age_max = Duration::from_millis(check.within_ms).min(REPORT_AGE_MAX);
+        self.reports.refresh_reports(report_age_max, v1::Report::default()).await;
         let asked = v1::Census { confirm_within_ms: Some(check.within_ms), ..v1::Census::default() };
         let replies = view
             .known_nodes()
@@ -76,16 +81,46 @@ impl Checker {
             evidence.check_quorums(&stopping);
             evidence.check_links(&stopping);
         }
-        if let Some(machine) = self.cluster.details().machine.filter(|it| !it.etcd_members.is_empty()) {
-            evidence.check_etcd(&machine.etcd_members, &stopping);
-            if self.cluster.unix_ms().abs_diff(machine.etcd_polled_unix_ms) > check.within_ms {
-                evidence.result.pending.push("the members of etcd have not been polled yet".to_owned());
-            }
+        if let Some(etcd) = self.etcd_check(&evidence, &stopping, check.within_ms) {
+            etcd.add_to(&mut evidence.result);
         }
         if !evidence.result.obstacles.is_empty() {
             evidence.name(announced, "in maintenance");
         }
         Ok((evidence.result, clocks))
+    }
+
+    /// `None`: Holdfast does not run the registry.
+    fn etcd_check(
+        &self,
+        evidence: &Evidence,
+        stopping: &BTreeSet<NodeId>,
+        within_ms: u64,
+    ) -> Option<EtcdCheck> {
+        let poll_of = |node: NodeId| {
+            let details = if node == self.cluster.me {
+                self.cluster.details()
+            } else {
+                self.reports.details_of(node)?
+            };
+            let machine = details.machine.filter(|it| !it.etcd_members.is_empty())?;
+            // Both times are by that machine's clock.
+            let now_unix_ms = evidence.replies.get(&node).and_then(|reply| reply.unix_ms);
+            let is_fresh =
+                now_unix_ms.is_some_and(|now| now.saturating_sub(machine.etcd_polled_unix_ms) <= within_ms);
+            Some(Poll { members: machine.etcd_members, is_fresh })
+        };
+        let host_of = |node: &NodeId| Some(evidence.view.host_of(*node)?.to_ascii_lowercase());
+        let mut peers = BTreeMap::<_, Option<Poll>>::new();
+        for node in evidence.replies.keys().filter(|node| !stopping.contains(node)) {
+            let Some(host) = host_of(node) else { continue };
+            let poll = peers.entry(host).or_default();
+            *poll = poll.take().or_else(|| poll_of(*node));
+        }
+        // A process ends with its last node.
+        let ending = stopping.iter().filter_map(host_of).filter(|host| !peers.contains_key(host));
+        let stopping = (!stopping.is_empty()).then(|| ending.collect());
+        Some(EtcdCheck { own: poll_of(self.cluster.me)?, peers, stopping })
     }
 }
 
@@ -158,25 +193,6 @@ impl Evidence {
             reply.suspected.iter().any(|id| NodeId::from_slice(id).is_ok_and(|other| stays(&other)))
         });
         self.name(&cut_off - stopping, "cut off from another remaining node");
-    }
-
-    fn check_etcd(&mut self, members: &[v1::EtcdMember], stopping: &BTreeSet<NodeId>) {
-        // The process ends with its last node.
-        let stops = |member: &v1::EtcdMember| {
-            let is_on_it = |node: &NodeId| {
-                self.view.host_of(*node).is_some_and(|host| host.eq_ignore_ascii_case(host_of(&member.url)))
-            };
-            stopping.iter().any(is_on_it)
-                && !self.replies.keys().any(|node| is_on_it(node) && !stopping.contains(node))
-        };
-        let left = members.iter().filter(|member| member.healthy && !stops(member)).count();
-        let needed = if stopping.is_empty() { members.len() } else { members.len() / 2 + 1 };
-        if left < needed {
-            let verb = if stopping.is_empty() { "has" } else { "would have" };
-            self.result.obstacles.push(format!("etcd {verb} {left} of its {} members", members.len()));
-            let down = members.iter().filter(|member| !member.healthy);
-            self.result.obstacles.extend(down.map(|member| format!("etcd is down at {}", member.url)));
-        }
     }
 
     /// The members that do not answer, unless an operator has drained them.

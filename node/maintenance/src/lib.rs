@@ -11,6 +11,7 @@ mod bootstrap;
 mod checker;
 mod controller;
 mod copy_sweeper;
+mod etcd_check;
 mod fencer;
 mod garbage_collector;
 mod layout_editor;

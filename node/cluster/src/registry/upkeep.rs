@@ -49,7 +49,8 @@ impl Upkeep {
         Self { windows: windows.collect(), etcd_seats }
     }
 
-    fn encode(&self) -> String {
+    /// The stored JSON.
+    pub fn encode(&self) -> String {
         let maintenance =
             self.windows.iter().map(|(node, window)| (node.to_string(), WindowJson(window.clone())));
         let json = UpkeepJson { maintenance: maintenance.collect(), etcd_seats: self.etcd_seats.clone() };

@@ -2,10 +2,10 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use etcd_client::{Client, Error, Member, MemberAddOptions};
+use etcd_client::{Client, Compare, CompareOp, Error, Member, MemberAddOptions, Txn, TxnOp};
 use futures_util::future::{join_all, select_ok};
 use node_env::Ambient as _;
 use node_env::real::RealAmbient;
@@ -77,6 +77,32 @@ impl Members {
         Ok(Roll { url, listed: list.members().to_vec(), is_recorded: !upkeep.etcd_seats.is_empty() })
     }
 
+    /// Records earlier handovers again in an etcd that was rebuilt. A machine that was off since before them needs that.
+    pub(super) async fn restore_seats(&self, roll: &Roll) -> Result<(), String> {
+        let seats = self.seats.all();
+        let are_members =
+            seats.len() == roll.listed.len() && seats.iter().all(|seat| roll.member_at(seat).is_some());
+        if roll.is_recorded || !are_members || !self.seats.were_handed_over() {
+            return Ok(());
+        }
+        let key = &*self.upkeep_key;
+        let write = async |client: &mut Client| {
+            let stored = client.get(key, None).await?;
+            let stored = stored.kvs().first();
+            let mut upkeep = Upkeep::decode(stored.and_then(|it| it.value_str().ok()).unwrap_or_default());
+            if upkeep.etcd_seats.is_empty() {
+                upkeep.etcd_seats = seats.iter().map(Address::client_url).collect();
+                let is_unchanged =
+                    Compare::mod_revision(key, CompareOp::Equal, stored.map_or(0, |it| it.mod_revision()));
+                client
+                    .txn(Txn::new().when([is_unchanged]).and_then([TxnOp::put(key, upkeep.encode(), None)]))
+                    .await?;
+            }
+            Ok(())
+        };
+        self.ask(&roll.url, write).await
+    }
+
     /// etcd's flags for the first members. It ignores them once it has data.
     pub(super) fn founding(&self, token: &str) -> Vec<String> {
         let mut flags = initial("new", self.seats.all().iter().map(|it| (&*it.host, it.peer_url())));
@@ -95,15 +121,10 @@ impl Members {
             if self.ask(&seat.client_url(), async |client| client.member_list().await).await.is_ok() {
                 return Err(format!("{} has etcd's data, but no quorum", seat.host));
             }
-            Ok(
-                match timeout(CALL_TIMEOUT, TcpStream::connect(format!("{}:{}", seat.host, seat.port + 1)))
-                    .await
-                {
-                    Ok(Ok(_)) => None,
-                    Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => None,
-                    _ => Some(&*seat.host),
-                },
-            )
+            let is_up = knock(seat)
+                .await
+                .map_or_else(|error| error.kind() == ErrorKind::ConnectionRefused, |()| true);
+            Ok((!is_up).then_some(&*seat.host))
         });
         let absent: Vec<_> =
             join_all(looks).await.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
@@ -177,6 +198,11 @@ impl Members {
             .map_err(|_| format!("{url} does not answer"))?
             .map_err(|error| format!("{url}: {error}"))
     }
+}
+
+/// Connects to the port on which a member hears the others.
+pub(super) async fn knock(seat: &Address) -> io::Result<()> {
+    timeout(CALL_TIMEOUT, TcpStream::connect(format!("{}:{}", seat.host, seat.port + 1))).await?.map(drop)
 }
 
 fn initial<'a>(state: &str, members: impl Iterator<Item = (&'a str, String)>) -> Vec<String> {

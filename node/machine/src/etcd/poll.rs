@@ -10,7 +10,8 @@ use node_env::real::RealAmbient;
 use node_server::host::Host;
 use tokio::time::sleep;
 
-use super::members::{Members, Roll};
+use super::members::{Members, Roll, knock};
+use super::seats::Address;
 
 const POLL_EVERY: Duration = Duration::from_secs(3);
 /// While a member is down or leaving, an operator's command may be waiting.
@@ -25,14 +26,18 @@ pub(super) async fn run(members: &Members, host: &Host) {
     loop {
         let began_unix_ms = RealAmbient.unix_ms();
         let seats = members.seats.all();
-        let mut seen = join_all(seats.iter().map(|seat| look(members, host, seat.client_url()))).await;
+        let mut seen = join_all(seats.iter().map(|seat| look_at_seat(members, host, seat))).await;
         if let Some(url) = seen.iter().find(|member| member.healthy).map(|member| member.url.clone()) {
             let roll = members.roll_at(url).await;
             if seats != members.seats.all() {
                 continue;
             }
             match roll {
-                Ok(roll) => release_unseated(members, host, &roll, &mut seen, missed_polls).await,
+                Ok(roll) => {
+                    // After an error, the next poll tries again.
+                    drop(members.restore_seats(&roll).await);
+                    release_unseated(members, host, &roll, &mut seen, missed_polls).await;
+                }
                 // Until the list is read again, a leaving member may still be in it.
                 Err(_) => seen.extend(
                     host.status
@@ -46,13 +51,21 @@ pub(super) async fn run(members: &Members, host: &Host) {
         }
         let is_missed = seen.iter().any(|member| member.leaving && !member.healthy);
         missed_polls = if is_missed { missed_polls + 1 } else { 0 };
-        let is_calm = seen.iter().all(|member| member.healthy && !member.leaving);
+        let is_calm = seen.iter().all(|member| member.healthy && !member.leaving && !member.cut_off);
         host.status.send_modify(|status| {
             status.etcd_members = seen;
             status.etcd_polled_unix_ms = began_unix_ms;
         });
         sleep(if is_calm { POLL_EVERY } else { POLL_SOON }).await;
     }
+}
+
+/// Members talk on a second port, which a firewall may close alone. That goes unnoticed while a third member leads.
+async fn look_at_seat(members: &Members, host: &Host, seat: &Address) -> EtcdMember {
+    let member = look(members, host, seat.client_url()).await;
+    let needs_link = member.healthy && members.own().is_some_and(|own| own != *seat);
+    let cut_off = needs_link && knock(seat).await.is_err();
+    EtcdMember { cut_off, ..member }
 }
 
 async fn look(members: &Members, host: &Host, url: String) -> EtcdMember {
@@ -84,6 +97,7 @@ async fn look(members: &Members, host: &Host, url: String) -> EtcdMember {
         version,
         certificate_expires_unix_s: stored.or(known).unwrap_or(0),
         leaving: false,
+        cut_off: false,
     }
 }
 

@@ -59,6 +59,11 @@ impl Seats {
         self.urls.borrow().iter().filter_map(|url| Address::parse(url)).collect()
     }
 
+    /// Whether the seats are no longer those of the setting.
+    pub(super) fn were_handed_over(&self) -> bool {
+        self.urls.borrow().join(",") != self.setting
+    }
+
     /// Takes the seats that etcd has recorded, once they are stored.
     pub(super) fn follow(&self, recorded: &[String]) -> Result<(), String> {
         if is_valid(recorded) && *self.urls.borrow() != recorded {

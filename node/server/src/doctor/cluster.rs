@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::record::BODY_BYTES_MAX;
-use holdfast_proto::v1::{Finding, StatusResponse};
+use holdfast_proto::v1::{EtcdMember, Finding, StatusResponse};
 
 use super::{DAY_MS, is_retired, short_id};
 
@@ -108,8 +108,8 @@ fn etcd(status: &StatusResponse) -> Vec<Finding> {
                 problem,
                 format!("run `holdfast cluster retire {host}` again"),
             ));
-        } else if !member.healthy && !is_announced {
-            findings.push(silent_member(status, &member.url));
+        } else if !is_announced {
+            findings.extend(reach_of(status, member));
         }
     }
     let minors = BTreeSet::from_iter(members().filter_map(|member| Some(member.version.rsplit_once('.')?.0)));
@@ -125,17 +125,29 @@ fn etcd(status: &StatusResponse) -> Vec<Finding> {
     findings
 }
 
-/// The node that answers cannot tell a member that is down from a cut link, but another machine may still reach it.
-fn silent_member(status: &StatusResponse, url: &str) -> Finding {
-    let peers = status.nodes.iter().filter_map(|node| node.details.as_ref()?.machine.as_ref());
-    let mut seen = peers.flat_map(|machine| &machine.etcd_members);
-    if seen.any(|member| member.url == url && member.healthy) {
+/// One machine cannot tell a member that is down from a cut link, so the polls of the other members' machines count too.
+fn reach_of(status: &StatusResponse, own: &EtcdMember) -> Option<Finding> {
+    let url = &own.url;
+    let seats = Vec::from_iter(status.machine.iter().flat_map(|machine| &machine.etcd_members));
+    let seated = status.nodes.iter().filter(|node| {
+        seats
+            .iter()
+            .any(|seat| node_cluster::host_of(&seat.url).eq_ignore_ascii_case(super::machine_of(node)))
+    });
+    let polls = seated.filter_map(|node| node.details.as_ref()?.machine.as_ref());
+    let seen = polls.flat_map(|machine| &machine.etcd_members).filter(|member| member.url == *url);
+    let seen = Vec::from_iter(seen.chain([own]));
+    if seen.iter().all(|member| member.healthy && !member.cut_off) {
+        return None;
+    }
+    if seen.iter().any(|member| member.healthy) {
         let problem = format!("only some machines reach etcd at {url}");
-        return Finding::warning("etcd", problem, "if this lasts, check the network and the firewalls");
+        let remedy = "if this lasts, check that all members reach that port and the next one";
+        return Some(Finding::warning("etcd", problem, remedy));
     }
     let host = node_cluster::host_of(url);
     let remedy = format!("start that machine and read its log, or run `holdfast cluster retire {host}`");
-    Finding::warning("etcd", format!("etcd is down at {url}"), remedy)
+    Some(Finding::warning("etcd", format!("etcd is down at {url}"), remedy))
 }
 
 fn paused(status: &StatusResponse) -> Option<Finding> {
