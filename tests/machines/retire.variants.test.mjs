@@ -93,11 +93,31 @@ test("a retired machine gets no keys through an outdated folder, and keeps none 
   await cluster.run(`echo ${leaked[0]} > leaked; holdfast cluster pause --token-file leaked && exit 1; test $? = 6`);
 });
 
-test("no rotation begins from a folder that lacks the current disk key or CA", async (t) => {
+test("no rotation runs from a folder that lacks the current disk key or CA", async (t) => {
   const cluster = await new Cluster(t).start("", "--encrypt");
   for (const [what, lacking] of [["disk-key", /its disk\.key in this folder lacks/], ["certificates --new-ca", /a CA that this folder lacks/]]) {
     await cluster.run(`rm -rf outdated; cp -r cluster outdated; holdfast cluster rotate ${what} --yes ${DELIVER}`);
     await cluster.assertRefused(`holdfast cluster rotate secrets --yes --folder outdated --timeout 5s ${DELIVER}`, lacking);
     await cluster.run("cmp cluster/secrets.toml outdated/secrets.toml; cmp cluster/secrets.toml a/a.example/secrets.toml");
   }
+  await cluster.run(`holdfast cluster rotate secrets --step ${DELIVER}; cp -r cluster midway; holdfast cluster rotate disk-key ${DELIVER}`);
+  await cluster.assertRefused(`holdfast cluster rotate secrets --yes --folder midway ${DELIVER}`, /nothing was delivered.*its disk\.key in this folder lacks/);
+  await cluster.run(`holdfast cluster rotate secrets --yes ${DELIVER}`);
+});
+
+test("a retired machine that returns after etcd was rebuilt learns that it has no seat", async (t) => {
+  const cluster = await new Cluster(t).start();
+  await cluster.run("holdfast cluster invite d.example");
+  await cluster.install("d");
+  await cluster.run("holdfast cluster wait --nodes 4 --timeout 2m; holdfast cluster drain c.example");
+  await until("c is drained", async () => /drained, but in etcd/.test(await cluster.run("holdfast cluster status")));
+  await cluster.kill("c");
+  await cluster.run("holdfast cluster retire c.example --timeout 2m");
+  const lost = cluster.etcdPid("a");
+  await cluster.run("for state in [abd]/*/state; do mv $state/etcd $state/gone; done");
+  await until("etcd starts anew", () => cluster.etcdPid("a") !== lost);
+  await cluster.run("holdfast cluster wait --nodes 3 --timeout 2m");
+  cluster.serve("c");
+  await until("c follows the seats", () => /a seat in etcd was handed over seats=".*d\.example/.test(cluster.machines.c.stderr));
+  await cluster.run("holdfast cluster retire c.example --timeout 2m");
 });

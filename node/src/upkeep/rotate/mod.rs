@@ -213,12 +213,17 @@ impl<R: Rotation> Run<'_, R> {
         };
         super::check_level(&status)?;
         self.check_machines(&status).map_err(|why| format!("nothing was changed: {why}"))?;
-        let fits = |node: &NodeStatus, details: &NodeDetails| {
-            self.progress.rotation.misfit(0, details).map_or(Ok(()), |why| Err(why.to_owned()))?;
-            outdated::check_other_keys::<R>(self.folder, &machine_of(node), details)
-        };
+        let fits = |node: &NodeStatus, details: &NodeDetails| self.check_keys(node, details);
         self.until_all("nothing was changed", BEGIN_WITHIN.min(self.options.timeout), fits).await?;
         Ok(self.folder.set_members(&super::retire::seats(&status))?)
+    }
+
+    /// Errors unless this folder has all of the node's keys. A copy can be overtaken between two phases too.
+    fn check_keys(&self, node: &NodeStatus, details: &NodeDetails) -> Result<(), String> {
+        if let Some(why) = self.progress.rotation.misfit(self.progress.phase, details) {
+            return Err(why.to_owned());
+        }
+        outdated::check_other_keys::<R>(self.folder, &machine_of(node), details)
     }
 
     fn check_machines(&self, status: &StatusResponse) -> Result<(), String> {
@@ -233,15 +238,10 @@ impl<R: Rotation> Run<'_, R> {
             Some(status) => {
                 self.check_machines(&status).map_err(|why| format!("nothing was delivered: {why}"))?;
                 for node in self.nodes(&status) {
-                    if let Some(why) =
-                        node.details.as_ref().and_then(|it| rotation.misfit(self.progress.phase, it))
-                    {
-                        return Err(printable(&format!(
-                            "nothing was delivered: {}: {why}",
-                            machine_of(node)
-                        ))
-                        .into());
-                    }
+                    let Some(details) = &node.details else { continue };
+                    self.check_keys(node, details).map_err(|why| {
+                        printable(&format!("nothing was delivered: {}: {why}", machine_of(node)))
+                    })?;
                 }
                 // Not every file shows in a report, so a phase goes to all machines until it is confirmed.
                 let lacks = |node: &&NodeStatus| {
