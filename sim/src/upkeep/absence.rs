@@ -16,7 +16,7 @@ use crate::world::partition_of;
 /// The size of the objects that give repair something to copy. Each disk holds about twelve.
 pub(super) const BALLAST_BYTES: usize = 100 << 10;
 /// The room on a tight disk. A share of a fourth machine needs about 1 MiB with its margins, so these lie on both sides of that.
-const TIGHT_BYTES: [usize; 3] = [700 << 10, 1100 << 10, 1500 << 10];
+const TIGHT_BYTES: [usize; 3] = [1500 << 10, 700 << 10, 1100 << 10];
 
 impl Upkeep<'_> {
     pub(super) fn stay_away(&mut self, nodes: &[String]) -> Checked {
