@@ -20,6 +20,8 @@ pub(crate) const PRIVATE: &str = "private_ca";
 pub(crate) const OLD_KEYS: &str = "key_rotation";
 /// An empty file in the folder of a retired machine, which rotations then leave out.
 const RETIRED: &str = "retired";
+/// In the private folder: the ids of the retirements that were made with this folder, one a line.
+const RETIREMENTS: &str = "retirements";
 /// Not etcd's usual ports, which the service of its package may hold.
 const ETCD_PORT: u16 = 7068;
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -104,6 +106,17 @@ impl ClusterFolder {
 
     pub(crate) fn mark_retired(&self, host: &str) -> Result<(), String> {
         self.write(&format!("{host}/{RETIRED}"), "")
+    }
+
+    pub(crate) fn knows_retirement(&self, id: &str) -> bool {
+        self.read(&format!("{PRIVATE}/{RETIREMENTS}"))
+            .is_ok_and(|ids| ids.lines().any(|line| line.trim() == id))
+    }
+
+    pub(crate) fn add_retirement(&self, id: &str) -> Result<(), String> {
+        let name = format!("{PRIVATE}/{RETIREMENTS}");
+        let earlier = if self.path.join(&name).exists() { self.read(&name)? } else { String::new() };
+        self.write(&name, &format!("{id}\n{earlier}"))
     }
 
     pub(crate) fn unmark_retired(&self, host: &str) -> Result<(), String> {

@@ -80,9 +80,15 @@ test("a retired machine gets no keys through an outdated folder, and keeps none 
   await cluster.assertRefused(rotate("certificates --folder first"), /nothing was changed: d\.example has no folder here/);
   await cluster.run(`cp -r cluster second; ${rotate("secrets --step")}; cp -r cluster outdated`);
   await cluster.assertRefused(rotate("certificates --folder second --timeout 5s"), /nothing was changed.*a data key that its secrets\.toml in this folder lacks/);
+  await cluster.run("holdfast cluster drain d.example");
+  await cluster.assertRefused(rotate("secrets --yes"), /nothing was delivered: d\.example is drained, but not retired/);
   await cluster.run("holdfast cluster retire d.example --timeout 2m; cp d/d.example/{secrets.toml,ca.pem} .");
-  await cluster.assertRefused(rotate("secrets --yes --folder outdated"), /nothing was delivered: d\.example is drained/);
-  await cluster.assertRefused(rotate("certificates --new-ca --yes --folder outdated"), /nothing was changed: d\.example is drained/);
+  await cluster.assertRefused(rotate("secrets --yes --folder outdated"), /nothing was delivered: d\.example was retired/);
+  await cluster.assertRefused(rotate("certificates --new-ca --yes --folder outdated"), /nothing was changed: d\.example was retired/);
+  // As if it had joined again by itself.
+  await cluster.run("holdfast cluster undrain d.example");
+  await cluster.assertRefused(rotate("secrets --yes --folder outdated"), /nothing was delivered: d\.example was retired/);
+  await cluster.run("holdfast cluster retire d.example --timeout 2m");
   await cluster.run("cmp secrets.toml d/d.example/secrets.toml; cmp ca.pem d/d.example/ca.pem");
 
   await cluster.kill("d");

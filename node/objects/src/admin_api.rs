@@ -335,6 +335,7 @@ fn audit_subject(change: &v1::ChangeLayoutRequest) -> String {
     parts.extend(
         change.etcd_seat.iter().map(|seat| format!("etcd_seat_from={} etcd_seat_to={}", seat.from, seat.to)),
     );
+    parts.extend(change.retirement.iter().map(|it| format!("retire={}", it.machine)));
     if let Some(v1::MaintenanceChange { check: Some(check), duration_ms }) = &change.maintenance {
         parts.push(format!("maintenance={} duration_ms={duration_ms}", check.stopping.join(",")));
     }

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use holdfast::{Client, LayoutChange, NodeId};
-use holdfast_proto::v1::{ChangeLayoutRequest, EtcdMember, NodeStatus, SeatHandover, StatusResponse};
+use holdfast_proto::v1::{
+    ChangeLayoutRequest, EtcdMember, NodeStatus, Retirement, SeatHandover, StatusResponse,
+};
 use node_cli::operator::{
     Failure, Remote, hindered_by, host_in, machine_of, parse_duration, report, until_passed, without,
 };
@@ -13,7 +15,10 @@ use node_cli::operator::{
 use super::check_level;
 use super::rotate::note_retirement;
 use crate::cluster_folder::{ClusterFolder, in_url};
+use crate::config::random_secret;
 use crate::init::host;
+
+const RECORDED_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Retire {
@@ -62,10 +67,7 @@ impl Retire {
             return Ok(());
         }
         // Before the wait, which may be interrupted: a rotation must not hand new secrets to this machine.
-        if let Some(folder) = folder.as_ref().filter(|folder| !folder.is_retired(machine)) {
-            note_retirement(folder, machine)?;
-            folder.mark_retired(machine)?;
-        }
+        self.record(&client, &status, folder.as_ref()).await?;
         drop(lock);
         let look = async |within_ms| {
             let (_, status) = client.wire_status(None).await?;
@@ -138,6 +140,38 @@ impl Retire {
             plan.bytes.div_ceil(1 << 20)
         ));
         Ok(())
+    }
+
+    /// The folder learns of the retirement first, so that the cluster never takes it for an outdated copy.
+    async fn record(
+        &self,
+        client: &Client,
+        status: &StatusResponse,
+        folder: Option<&ClusterFolder>,
+    ) -> Result<(), Failure> {
+        let machine = &self.machine;
+        let mut own = status.nodes.iter().filter(|node| machine_of(node) == *machine);
+        let is_resumed = own.all(|node| node.leaving == "drained");
+        let id = status
+            .retirements
+            .get(machine)
+            .filter(|_| is_resumed)
+            .cloned()
+            .unwrap_or_else(|| random_secret()[..16].to_owned());
+        if let Some(folder) = folder {
+            if !folder.is_retired(machine) {
+                note_retirement(folder, machine)?;
+                folder.mark_retired(machine)?;
+            }
+            if !folder.knows_retirement(&id) {
+                folder.add_retirement(&id)?;
+            }
+        }
+        let retirement = Some(Retirement { machine: machine.clone(), id });
+        let request = ChangeLayoutRequest { retirement, ..Default::default() };
+        // The handover has just begun to change etcd's members, which can fail a write.
+        until_passed("not retired yet", RECORDED_WITHIN, async |_| client.announce(request.clone()).await)
+            .await
     }
 
     fn nodes(&self, status: &StatusResponse) -> Vec<NodeId> {

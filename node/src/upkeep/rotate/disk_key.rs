@@ -67,7 +67,7 @@ impl Rotation for NewDiskKey {
     fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str> {
         let known = ids(&read(&source.join(DISK_KEY)).ok()?).ok()?;
         let has_other = node.machine.as_ref()?.disk_keys.iter().any(|id| !known.contains(id));
-        has_other.then_some("it has a key that its disk.key in this folder lacks. Unless the folder is an outdated copy, update that file, or remove it if the key is kept elsewhere")
+        has_other.then_some("it has a key that its disk.key in this folder lacks. Either the folder is an outdated copy, or that machine has an outdated key: see `holdfast doctor`. If its key is kept elsewhere, remove that file")
     }
 
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {

@@ -227,6 +227,7 @@ impl<R: Rotation> Run<'_, R> {
     }
 
     fn check_machines(&self, status: &StatusResponse) -> Result<(), String> {
+        outdated::check_retirements(self.folder, status)?;
         outdated::check_machines(self.folder, &Vec::from_iter(self.nodes(status)))
     }
 

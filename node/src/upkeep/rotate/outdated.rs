@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_proto::v1::{NodeDetails, NodeStatus};
+use holdfast_proto::v1::{NodeDetails, NodeStatus, StatusResponse};
 use node_cli::operator::{machine_of, printable};
 
 use super::Rotation;
@@ -22,7 +22,7 @@ pub(super) fn check_machines(folder: &ClusterFolder, nodes: &[&NodeStatus]) -> R
     }
     for host in hosts.iter().filter(|host| !folder.is_retired(host)) {
         let mut own = nodes.iter().filter(|node| machine_of(node) == *host);
-        // The cluster knows a retired machine only as drained.
+        // The registry may have lost its record of a retirement.
         let fault = if own.all(|node| node.leaving == "drained") {
             format!(
                 "{host} is drained, but not retired in this folder. Unless the folder is an outdated copy, run \
@@ -38,6 +38,18 @@ pub(super) fn check_machines(folder: &ClusterFolder, nodes: &[&NodeStatus]) -> R
         return Err(printable(&fault));
     }
     Ok(())
+}
+
+/// Errors if the folder has a machine whose retirement it has missed. That machine may be off, or have joined again by itself.
+pub(super) fn check_retirements(folder: &ClusterFolder, status: &StatusResponse) -> Result<(), String> {
+    let mut missed = status.retirements.iter().filter(|(_, id)| !folder.knows_retirement(id));
+    match missed.find(|(host, _)| folder.has_machine(host) && !folder.is_retired(host)) {
+        None => Ok(()),
+        Some((host, _)) => Err(format!(
+            "{host} was retired, but not with this folder. Unless the folder is an outdated copy, run `holdfast cluster \
+             retire {host}` again beside it"
+        )),
+    }
 }
 
 /// Errors if a node has keys that the folder lacks, of another kind than `R` is about to replace.
