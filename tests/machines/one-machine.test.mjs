@@ -59,7 +59,8 @@ test("two disks are warned of, and the remedy for a lost one works", async (t) =
   assert.match(machine.node.stderr, /with two disks, the loss of either stops/);
   await machine.run("rm -r /run/two/*");
   await machine.untilFinding(/holdfast cluster lost \w+/);
-  await machine.assertRefused("holdfast get files/k - --timeout 2s", /holdfast cluster status/);
+  // curl has no deadline, which could end the request before the node's refusal arrives.
+  assert.match(await machine.run(`curl -sS --noproxy '*' -H "authorization: Bearer $(cat holdfast/admin.key)" ${URL}/o/files/k`), /holdfast cluster status/);
   const [remedy] = (await machine.run("holdfast cluster status")).match(/holdfast cluster lost \w+/);
   await machine.run("holdfast disk add /run/two");
   await until("the new disk runs", async () => (await machine.status()).nodes.length === 3);
