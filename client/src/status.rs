@@ -195,9 +195,23 @@ impl Client {
         &self,
         check: Option<v1::Check>,
     ) -> Result<(ClusterStatus, v1::StatusResponse), Error> {
-        drive(self, Call::read(None, self.timeout_or(None)), move |attempt| send(attempt, check.clone()))
-            .await
-            .result
+        self.ask_status(v1::StatusRequest { check, ..Default::default() }).await
+    }
+
+    /// The id of each machine's last retirement, from a quorum, for the CLI. Nodes before 0.4.0 answer none.
+    #[doc(hidden)]
+    pub async fn retirements(&self) -> Result<BTreeMap<String, String>, Error> {
+        let request = v1::StatusRequest { with_retirements: true, ..Default::default() };
+        let (_, answer) = self.ask_status(request).await?;
+        Ok(answer.retirements.into_iter().collect())
+    }
+
+    async fn ask_status(
+        &self,
+        request: v1::StatusRequest,
+    ) -> Result<(ClusterStatus, v1::StatusResponse), Error> {
+        let call = Call::read(None, self.timeout_or(None));
+        drive(self, call, move |attempt| send(attempt, request.clone())).await.result
     }
 
     /// The node that answers, and its background workers. Nodes before 0.3.0 report none.
@@ -242,10 +256,9 @@ impl Health {
 
 async fn send(
     mut attempt: Attempt,
-    check: Option<v1::Check>,
+    request: v1::StatusRequest,
 ) -> Attempted<(ClusterStatus, v1::StatusResponse)> {
-    match attempt.node.cluster.status(attempt.request(v1::StatusRequest { check, with_places: false })).await
-    {
+    match attempt.node.cluster.status(attempt.request(request)).await {
         Ok(answer) => match from_wire(answer.get_ref().clone()) {
             Ok(status) => wire::answered(Answer::Ok, (status, answer.into_inner())),
             Err(error) => wire::senseless(Answer::Damaged, error.message()),

@@ -36,6 +36,7 @@ pub mod pem;
 pub mod placement;
 pub mod record;
 pub mod register;
+pub mod retirements;
 pub mod site;
 pub mod sometimes;
 pub mod system_table;

@@ -45,10 +45,13 @@ impl SystemTable {
 
     /// The state of mirrors: marks at a source, and at a target the source's settings, progress and held deletes.
     pub const MIRRORS: Self = Self { prefix: "mirrors/", reserve: Reserve::All };
+    /// The one record of [retired machines](crate::retirements).
+    pub const RETIREMENTS: Self = Self { prefix: "retirements", reserve: Reserve::All };
 
     /// The tables that a mirror copies with their bucket, sorted. Their rows begin with `BUCKET:`.
     pub const SHARING: [Self; 3] = [Self::GRANT_POINTERS, Self::GRANTS, Self::SHARES];
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
+        Self::RETIREMENTS,
         Self::MIRRORS,
         Self::SETTINGS,
         Self::EVENTS,

@@ -1,6 +1,7 @@
 //! The folder that `holdfast init` writes on the operator's computer: the secrets, the CA, and a folder for each machine. The
 //! commands that change those on the cluster change them here too, so that a machine can always be replaced from it.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -63,6 +64,10 @@ impl ClusterFolder {
         read(&self.path.join(name))
     }
 
+    pub(crate) fn read_if_present(&self, name: &str) -> Result<Option<String>, String> {
+        read_if_present(&self.path.join(name))
+    }
+
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<(), String> {
         write(&self.path.join(name), text)
     }
@@ -104,19 +109,18 @@ impl ClusterFolder {
         self.has_machine(host) && self.path.join(host).join(RETIRED).exists()
     }
 
-    pub(crate) fn mark_retired(&self, host: &str) -> Result<(), String> {
-        self.write(&format!("{host}/{RETIRED}"), "")
+    /// The mark comes first: a folder with the id alone would have taken the machine back.
+    pub(crate) fn mark_retired(&self, host: &str, id: &str) -> Result<(), String> {
+        self.write(&format!("{host}/{RETIRED}"), "")?;
+        let mut ids = self.retirements()?;
+        ids.insert(id.to_owned());
+        self.write(&format!("{PRIVATE}/{RETIREMENTS}"), &(Vec::from_iter(ids).join("\n") + "\n"))
     }
 
-    pub(crate) fn knows_retirement(&self, id: &str) -> bool {
-        self.read(&format!("{PRIVATE}/{RETIREMENTS}"))
-            .is_ok_and(|ids| ids.lines().any(|line| line.trim() == id))
-    }
-
-    pub(crate) fn add_retirement(&self, id: &str) -> Result<(), String> {
-        let name = format!("{PRIVATE}/{RETIREMENTS}");
-        let earlier = if self.path.join(&name).exists() { self.read(&name)? } else { String::new() };
-        self.write(&name, &format!("{id}\n{earlier}"))
+    /// The ids of the retirements that were made with this folder.
+    pub(crate) fn retirements(&self) -> Result<BTreeSet<String>, String> {
+        let ids = self.read_if_present(&format!("{PRIVATE}/{RETIREMENTS}"))?.unwrap_or_default();
+        Ok(ids.split_whitespace().map(str::to_owned).collect())
     }
 
     pub(crate) fn unmark_retired(&self, host: &str) -> Result<(), String> {
@@ -218,6 +222,14 @@ pub(crate) fn read(path: &Path) -> Result<String, String> {
         }
         Ok(text) => Ok(text.trim_start_matches('\u{feff}').to_owned()),
         Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+    }
+}
+
+/// Only a missing file is `None`. A link to a missing one is an error, since its disk may not be mounted.
+pub(crate) fn read_if_present(path: &Path) -> Result<Option<String>, String> {
+    match path.symlink_metadata() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        _ => read(path).map(Some),
     }
 }
 

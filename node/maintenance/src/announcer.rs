@@ -1,4 +1,4 @@
-//! Records operators' announcements in the registry: maintenance windows, retirements, and handovers of a seat in etcd.
+//! Records operators' announcements in the registry: maintenance windows, and handovers of a seat in etcd.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,10 +18,6 @@ use crate::reporter::Reporter;
 use crate::survey::Survey;
 
 const MAINTENANCE_MS_MAX: u64 = 30 * 86_400_000;
-/// The longest DNS name has 253 bytes.
-const RETIREMENT_FIELD_BYTES_MAX: usize = 255;
-/// With both fields at their limit, the record still fits into one of etcd's values.
-const RETIREMENTS_MAX: usize = 2048;
 
 pub(crate) struct Announcer {
     pub(crate) cluster: Arc<Cluster>,
@@ -36,16 +32,11 @@ impl Announcer {
         &self,
         change: &v1::ChangeLayoutRequest,
     ) -> Result<v1::ChangeLayoutResponse, Error> {
-        let rest = v1::ChangeLayoutRequest {
-            maintenance: None,
-            etcd_seat: None,
-            retirement: None,
-            ..change.clone()
-        };
-        if rest != v1::ChangeLayoutRequest::default() || announcements_in(change) != 1 {
-            return Err(
-                Invalid::new("maintenance, etcd_seat and retirement each come with no other field").into()
-            );
+        let rest = v1::ChangeLayoutRequest { maintenance: None, etcd_seat: None, ..change.clone() };
+        if rest != v1::ChangeLayoutRequest::default()
+            || change.maintenance.is_some() == change.etcd_seat.is_some()
+        {
+            return Err(Invalid::new("maintenance and etcd_seat each come with no other field").into());
         }
         let view = self.cluster.view().ok_or_else(no_layout)?;
         if self.cluster.peers.identity.gate.level() < FeatureLevel::MERGE {
@@ -66,9 +57,6 @@ impl Announcer {
         }
         if let Some(handover) = &change.etcd_seat {
             self.hand_over(&view, handover, &mut upkeep).await?;
-        }
-        if let Some(retirement) = &change.retirement {
-            record_retirement(retirement, &mut upkeep)?;
         }
         if upkeep != before
             && !self.cluster.registry.replace_upkeep(revision, &upkeep).await.map_err(unavailable)?
@@ -170,30 +158,6 @@ impl Announcer {
         seats[seat] = format!("https://{to}:{port}");
         Ok(())
     }
-}
-
-/// How many of the request's fields are for the [`Announcer`].
-pub(crate) fn announcements_in(change: &v1::ChangeLayoutRequest) -> usize {
-    let given = [change.maintenance.is_some(), change.etcd_seat.is_some(), change.retirement.is_some()];
-    given.into_iter().filter(|is_given| *is_given).count()
-}
-
-fn record_retirement(retirement: &v1::Retirement, upkeep: &mut Upkeep) -> Result<(), Invalid> {
-    let v1::Retirement { machine, id } = retirement;
-    let is_plain = |text: &str| {
-        (1..=RETIREMENT_FIELD_BYTES_MAX).contains(&text.len())
-            && text.chars().all(|it| it.is_ascii_alphanumeric() || "-_.:".contains(it))
-    };
-    if !is_plain(machine) || !is_plain(id) {
-        return Err(Invalid::new(
-            "a retirement needs a host and an id, each of 1 to 255 letters, digits or -_.:",
-        ));
-    }
-    upkeep.retirements.insert(machine.clone(), id.clone());
-    if upkeep.retirements.len() > RETIREMENTS_MAX {
-        return Err(Invalid::new("at most 2,048 machines can be retired: drain this one instead"));
-    }
-    Ok(())
 }
 
 /// The window of `node`, which is one of the `named` nodes.

@@ -12,7 +12,7 @@ use node_cluster::registry::{LayoutWrite, RegistryError, RegistryView};
 use node_cluster::{Cluster, ClusterView, no_layout};
 use node_replication::in_ms;
 
-use crate::announcer::{Announcer, announcements_in};
+use crate::announcer::Announcer;
 use crate::arrivals::{Arrivals, check_room};
 use crate::controller::LOOK_EVERY;
 use crate::members::{follow, new_member, refuse_zones};
@@ -40,7 +40,7 @@ impl LayoutEditor {
         &self,
         change: &v1::ChangeLayoutRequest,
     ) -> Result<v1::ChangeLayoutResponse, Error> {
-        if announcements_in(change) > 0 {
+        if change.maintenance.is_some() || change.etcd_seat.is_some() {
             return Box::pin(self.announcer.announce(change)).await;
         }
         let held = self.cluster.registry.layout().await.map_err(away)?;

@@ -214,7 +214,6 @@ impl Status {
 
         let seen = self.cluster.registry.view().borrow().clone();
         let windows = self.cluster.open_windows(&seen.upkeep);
-        status.retirements = seen.upkeep.retirements.clone().into_iter().collect();
         let nodes = known.into_iter().map(|(id, Part { reachable, replica_of, leads })| {
             let (entry, report) = (view.nodes.get(&id), self.reporter.of(id).filter(|_| reachable));
             let zones = view.layout.nodes.get(&id).zip(entry).filter(|_| view.registered.contains(&id));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::access::Caller;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::retirements::Retirements;
 use holdfast_proto::v1;
 use node_access::AccessOptions;
 use node_access::authorizer::Authorizer;
@@ -13,6 +14,7 @@ use node_access::context::RequestContext;
 use node_access::editor::SettingsEditor;
 use node_backend::backend::Backend;
 use node_backend::deadline::soon;
+use node_backend::request::invalid;
 use node_env::Workers;
 use node_settings::data_key::DataKey;
 use node_settings::issuer::Fetch;
@@ -23,6 +25,7 @@ use tokio::time::{sleep, timeout};
 use crate::initial_buckets::{self, InitialBucket};
 use crate::multipart::UnfinishedUploads;
 use crate::object_api::ObjectApi;
+use crate::retirements::RetirementStore;
 use crate::stop_probe::{SharedCheck, check_own_stop};
 use crate::usage::bucket_totals::{BucketTotals, BucketUsage};
 use crate::versions::expirer::Expirer;
@@ -40,6 +43,7 @@ pub struct AdminApi {
     bucket_totals: Arc<BucketTotals>,
     uploads: UnfinishedUploads,
     expirer: Expirer,
+    retirements: RetirementStore,
     /// A scrub is polled under one id, and logged once.
     last_scrub: AtomicU64,
     is_creating_buckets: AtomicBool,
@@ -65,6 +69,7 @@ impl AdminApi {
             )),
             uploads: UnfinishedUploads::new(objects.backend.clone()),
             expirer: objects.expirer(),
+            retirements: RetirementStore { backend: objects.backend.clone() },
             last_scrub: AtomicU64::new(0),
             is_creating_buckets: AtomicBool::new(false),
             is_adopting_key: AtomicBool::new(false),
@@ -180,6 +185,13 @@ impl AdminApi {
         Ok(result)
     }
 
+    /// Every retirement that was acknowledged before this call. Errors without a quorum.
+    pub async fn retirements(&self, context: &RequestContext) -> Result<Retirements, Error> {
+        self.check_monitor(context)?;
+        let (retirements, _) = self.retirements.read(context.deadline).await?;
+        Ok(retirements)
+    }
+
     /// Whether the cluster would keep its quorums without the nodes of this process.
     pub async fn may_stop(&self) -> bool {
         let check = async {
@@ -266,6 +278,15 @@ impl AdminApi {
         let log = || context.principal.log_action("change layout", &audit_subject(&change));
         if !change.dry_run && change.maintenance.is_none() {
             log();
+        }
+        if let Some(retirement) = &change.retirement {
+            let rest = v1::ChangeLayoutRequest { retirement: None, ..change.clone() };
+            if rest != v1::ChangeLayoutRequest::default() {
+                return Err(invalid("a retirement comes with no other field"));
+            }
+            self.retirements.add(retirement, context.deadline).await?;
+            let layout_version = self.topology().map_or(0, |topology| topology.layout_version);
+            return Ok(v1::ChangeLayoutResponse { layout_version, ..Default::default() });
         }
         let response = self.backend.change_layout(change.clone()).await?;
         if response.check == Some(v1::CheckResult::default()) {

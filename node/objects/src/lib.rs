@@ -15,6 +15,7 @@ mod page_bytes;
 mod permits;
 mod rename_lease;
 mod resources;
+mod retirements;
 mod shares;
 mod stop_probe;
 mod stream_writer;

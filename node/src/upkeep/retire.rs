@@ -13,12 +13,11 @@ use node_cli::operator::{
 };
 
 use super::check_level;
-use super::rotate::note_retirement;
 use crate::cluster_folder::{ClusterFolder, in_url};
 use crate::config::random_secret;
 use crate::init::host;
 
-const RECORDED_WITHIN: Duration = Duration::from_secs(30);
+const NOT_RECORDED: &str = "The machine is not retired yet: run this command again.";
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Retire {
@@ -142,7 +141,7 @@ impl Retire {
         Ok(())
     }
 
-    /// The folder learns of the retirement first, so that the cluster never takes it for an outdated copy.
+    /// The cluster learns of the retirement first. After an interruption, rotations then refuse the folder until this is repeated.
     async fn record(
         &self,
         client: &Client,
@@ -150,28 +149,27 @@ impl Retire {
         folder: Option<&ClusterFolder>,
     ) -> Result<(), Failure> {
         let machine = &self.machine;
-        let mut own = status.nodes.iter().filter(|node| machine_of(node) == *machine);
-        let is_resumed = own.all(|node| node.leaving == "drained");
-        let id = status
-            .retirements
-            .get(machine)
-            .filter(|_| is_resumed)
-            .cloned()
-            .unwrap_or_else(|| random_secret()[..16].to_owned());
-        if let Some(folder) = folder {
-            if !folder.is_retired(machine) {
-                note_retirement(folder, machine)?;
-                folder.mark_retired(machine)?;
+        let recorded = client.retirements().await.map_err(|error| Failure::from(error).with(NOT_RECORDED))?;
+        let id = match (recorded.get(machine), folder) {
+            (Some(id), Some(folder)) if self.continues(id, status, folder)? => id.clone(),
+            _ => {
+                let id = random_secret()[..16].to_owned();
+                let retirement = Some(Retirement { machine: machine.clone(), id: id.clone() });
+                let announced =
+                    client.announce(ChangeLayoutRequest { retirement, ..Default::default() }).await;
+                announced.map_err(|error| Failure::from(error).with(NOT_RECORDED))?;
+                id
             }
-            if !folder.knows_retirement(&id) {
-                folder.add_retirement(&id)?;
-            }
-        }
-        let retirement = Some(Retirement { machine: machine.clone(), id });
-        let request = ChangeLayoutRequest { retirement, ..Default::default() };
-        // The handover has just begun to change etcd's members, which can fail a write.
-        until_passed("not retired yet", RECORDED_WITHIN, async |_| client.announce(request.clone()).await)
-            .await
+        };
+        Ok(folder.map_or(Ok(()), |folder| folder.mark_retired(machine, &id))?)
+    }
+
+    /// Whether this continues the retirement `id`. A machine that was taken back needs a new id, which no earlier copy of the
+    /// folder has.
+    fn continues(&self, id: &str, status: &StatusResponse, folder: &ClusterFolder) -> Result<bool, String> {
+        let was_taken_back = folder.retirements()?.contains(id) && !folder.is_retired(&self.machine);
+        let mut own = status.nodes.iter().filter(|node| machine_of(node) == self.machine);
+        Ok(!was_taken_back && own.all(|node| node.leaving == "drained"))
     }
 
     fn nodes(&self, status: &StatusResponse) -> Vec<NodeId> {

@@ -1,5 +1,5 @@
-//! The operators' announcements in the registry: maintenance windows, retirements, and the seats of the etcd that Holdfast runs.
-//! Nodes before feature level 5 ignore this key. If the registry loses it, only the seats are written back.
+//! The operators' announcements in the registry: maintenance windows, and the seats of the etcd that Holdfast runs. Nodes before
+//! feature level 5 ignore this key. If the registry loses it, maintenance ends early and machines keep the seats that they know.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,6 @@ pub struct Upkeep {
     pub windows: BTreeMap<NodeId, Window>,
     /// The client URLs that etcd's members should have. Empty: no seat was handed over.
     pub etcd_seats: Vec<String>,
-    /// The id of each machine's last retirement.
-    pub retirements: BTreeMap<String, String>,
 }
 
 #[derive(Serialize, Deserialize, Default)]
@@ -27,7 +25,6 @@ pub struct Upkeep {
 struct UpkeepJson {
     maintenance: BTreeMap<String, WindowJson>,
     etcd_seats: Vec<String>,
-    retirements: BTreeMap<String, String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -45,23 +42,18 @@ struct WindowFields {
 impl Upkeep {
     /// An unreadable value counts as a lost one.
     pub fn decode(json: &str) -> Self {
-        let UpkeepJson { maintenance, etcd_seats, retirements } =
-            serde_json::from_str(json).unwrap_or_default();
+        let UpkeepJson { maintenance, etcd_seats } = serde_json::from_str(json).unwrap_or_default();
         let windows = maintenance
             .into_iter()
             .filter_map(|(node, WindowJson(window))| Some((node.parse().ok()?, window)));
-        Self { windows: windows.collect(), etcd_seats, retirements }
+        Self { windows: windows.collect(), etcd_seats }
     }
 
     /// The stored JSON.
     pub fn encode(&self) -> String {
         let maintenance =
             self.windows.iter().map(|(node, window)| (node.to_string(), WindowJson(window.clone())));
-        let json = UpkeepJson {
-            maintenance: maintenance.collect(),
-            etcd_seats: self.etcd_seats.clone(),
-            retirements: self.retirements.clone(),
-        };
+        let json = UpkeepJson { maintenance: maintenance.collect(), etcd_seats: self.etcd_seats.clone() };
         serde_json::to_string(&json).expect("strings and numbers always encode")
     }
 }
@@ -94,7 +86,7 @@ mod tests {
 
     #[test]
     fn its_stored_form_stays() {
-        let golden = r#"{"maintenance":{"00000000000000000000000000000007":{"until_unix_ms":9,"process_started_unix_ms":1,"peer_address":"b:1","is_for_process":true}},"etcd_seats":["https://a:1"],"retirements":{"c":"1f"}}"#;
+        let golden = r#"{"maintenance":{"00000000000000000000000000000007":{"until_unix_ms":9,"process_started_unix_ms":1,"peer_address":"b:1","is_for_process":true}},"etcd_seats":["https://a:1"]}"#;
         let upkeep = Upkeep::decode(golden);
         let window = Window {
             until_unix_ms: 9,

@@ -52,13 +52,17 @@ impl<O: 'static> v1::cluster_server::Cluster for ClusterService<O> {
         request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
         let context = context_of(request.extensions());
-        let v1::StatusRequest { with_places, check } = request.into_inner();
+        let v1::StatusRequest { with_places, check, with_retirements } = request.into_inner();
         let status = async {
             let check = match check {
                 Some(check) => self.admin.check(&context, &check).await?,
                 None => None,
             };
-            Ok(v1::StatusResponse { check, ..self.admin.status(&context, with_places).await? })
+            let mut status = v1::StatusResponse { check, ..self.admin.status(&context, with_places).await? };
+            if with_retirements {
+                status.retirements.extend(self.admin.retirements(&context).await?.into_ids());
+            }
+            Ok(status)
         };
         answer(status.await)
     }

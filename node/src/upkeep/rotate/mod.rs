@@ -26,6 +26,7 @@ use progress::Progress;
 
 /// A node's report can be late for a moment.
 const BEGIN_WITHIN: Duration = Duration::from_secs(10);
+const UNFINISHED: &str = "the rotation is unfinished, and continues when you run it again";
 const IS_AHEAD: &str = "it is past this phase, so this folder is an outdated copy: use the current one";
 
 #[derive(clap::Args, Clone, Debug)]
@@ -147,13 +148,6 @@ impl Rotate {
     }
 }
 
-/// Has each unfinished rotation remember that this machine leaves with its new keys.
-pub(super) fn note_retirement(folder: &ClusterFolder, host: &str) -> Result<(), String> {
-    Progress::<secrets::NewSecrets>::note_retirement(folder, host)?;
-    Progress::<disk_key::NewDiskKey>::note_retirement(folder, host)?;
-    Progress::<certificates::NewCertificates>::note_retirement(folder, host)
-}
-
 impl<R: Rotation> Run<'_, R> {
     async fn finish(mut self) -> Result<(), Failure> {
         let phases = self.progress.rotation.phases();
@@ -180,15 +174,17 @@ impl<R: Rotation> Run<'_, R> {
             self.ask_before(phase + 1).await?;
             self.progress.advance();
         }
-        self.progress.end(self.folder)?;
-        self.conclude()
+        self.conclude().await
     }
 
     /// An operator who rotates after a leak may only have finished an earlier rotation, whose keys have leaked too.
-    fn conclude(&self) -> Result<(), Failure> {
-        let Progress { began_unix_ms, retired_meanwhile, rotation, .. } = &self.progress;
+    async fn conclude(&self) -> Result<(), Failure> {
+        let Progress { began_unix_ms, retired_before, rotation, .. } = &self.progress;
+        let mut retired_meanwhile = self.retirements().await.map_err(|why| format!("{UNFINISHED}: {why}"))?;
+        retired_meanwhile.retain(|host, id| retired_before.get(host) != Some(id));
+        self.progress.end(self.folder)?;
         if !retired_meanwhile.is_empty() {
-            let hosts = Vec::from_iter(retired_meanwhile.iter().map(String::as_str)).join(" and ");
+            let hosts = printable(&Vec::from_iter(retired_meanwhile.into_keys()).join(" and "));
             return Err(Failure::precondition(format!(
                 "this finished a rotation from before {hosts} was retired, which has the new keys too: run `holdfast cluster \
                  rotate {}` once more to withdraw them",
@@ -205,14 +201,15 @@ impl<R: Rotation> Run<'_, R> {
     }
 
     /// A machine that is down would be locked out, so nothing begins without it.
-    async fn check_start(&self) -> Result<(), Failure> {
+    async fn check_start(&mut self) -> Result<(), Failure> {
         let Some(status) = self.status().await? else {
             let warning = "nothing was changed: the nodes' certificates have expired, so they cannot confirm that this folder is \
                            current. With --yes, it replaces the *.pem on every machine";
             return if self.options.yes { Ok(()) } else { Err(Failure::precondition(warning.to_owned())) };
         };
         super::check_level(&status)?;
-        self.check_machines(&status).map_err(|why| format!("nothing was changed: {why}"))?;
+        self.progress.retired_before =
+            self.check_machines(&status).await.map_err(|why| format!("nothing was changed: {why}"))?;
         let fits = |node: &NodeStatus, details: &NodeDetails| self.check_keys(node, details);
         self.until_all("nothing was changed", BEGIN_WITHIN.min(self.options.timeout), fits).await?;
         Ok(self.folder.set_members(&super::retire::seats(&status))?)
@@ -226,9 +223,19 @@ impl<R: Rotation> Run<'_, R> {
         outdated::check_other_keys::<R>(self.folder, &machine_of(node), details)
     }
 
-    fn check_machines(&self, status: &StatusResponse) -> Result<(), String> {
-        outdated::check_retirements(self.folder, status)?;
-        outdated::check_machines(self.folder, &Vec::from_iter(self.nodes(status)))
+    /// Errors unless this folder knows the cluster's machines and retirements. Returns the retirements.
+    async fn check_machines(&self, status: &StatusResponse) -> Result<BTreeMap<String, String>, String> {
+        let retirements = self.retirements().await?;
+        outdated::check_retirements(self.folder, &retirements)?;
+        outdated::check_machines(self.folder, &Vec::from_iter(self.nodes(status)))?;
+        Ok(retirements)
+    }
+
+    async fn retirements(&self) -> Result<BTreeMap<String, String>, String> {
+        let client = self.client().map_err(|failure| failure.to_string())?;
+        client.retirements().await.map_err(|error| {
+            format!("cannot read which machines are retired ({error}): start the nodes that are down")
+        })
     }
 
     async fn deliver(&self) -> Result<(), Failure> {
@@ -237,7 +244,7 @@ impl<R: Rotation> Run<'_, R> {
         match self.status().await? {
             None => lagging.extend(self.folder.machines()?.into_iter().map(|host| (host, None))),
             Some(status) => {
-                self.check_machines(&status).map_err(|why| format!("nothing was delivered: {why}"))?;
+                self.check_machines(&status).await.map_err(|why| format!("nothing was delivered: {why}"))?;
                 for node in self.nodes(&status) {
                     let Some(details) = &node.details else { continue };
                     self.check_keys(node, details).map_err(|why| {
@@ -267,11 +274,7 @@ impl<R: Rotation> Run<'_, R> {
         if failures.is_empty() {
             return Ok(());
         }
-        Err(format!(
-            "the rotation is unfinished, and continues when you run it again: {}",
-            failures.join("; ")
-        )
-        .into())
+        Err(format!("{UNFINISHED}: {}", failures.join("; ")).into())
     }
 
     fn send(&self, host: &str, names: &[&str]) -> Result<(), String> {
@@ -298,7 +301,7 @@ impl<R: Rotation> Run<'_, R> {
     }
 
     async fn until_reported(&self) -> Result<(), Failure> {
-        let verdict = "the rotation is unfinished, and continues when you run it again. Not every node reports this phase";
+        let verdict = &format!("{UNFINISHED}. Not every node reports this phase");
         self.until_all(verdict, self.options.timeout, |node, details| self.lag(node, details)).await
     }
 

@@ -1,9 +1,9 @@
 //! Recognizes an outdated copy of the cluster's folder. A rotation from one could hand keys to a retired machine, and would leave
 //! no folder with all of the current keys.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_proto::v1::{NodeDetails, NodeStatus, StatusResponse};
+use holdfast_proto::v1::{NodeDetails, NodeStatus};
 use node_cli::operator::{machine_of, printable};
 
 use super::Rotation;
@@ -22,7 +22,7 @@ pub(super) fn check_machines(folder: &ClusterFolder, nodes: &[&NodeStatus]) -> R
     }
     for host in hosts.iter().filter(|host| !folder.is_retired(host)) {
         let mut own = nodes.iter().filter(|node| machine_of(node) == *host);
-        // The registry may have lost its record of a retirement.
+        // `retire` may have been interrupted between the drain and its record.
         let fault = if own.all(|node| node.leaving == "drained") {
             format!(
                 "{host} is drained, but not retired in this folder. Unless the folder is an outdated copy, run \
@@ -41,8 +41,12 @@ pub(super) fn check_machines(folder: &ClusterFolder, nodes: &[&NodeStatus]) -> R
 }
 
 /// Errors if the folder has a machine whose retirement it has missed. That machine may be off, or have joined again by itself.
-pub(super) fn check_retirements(folder: &ClusterFolder, status: &StatusResponse) -> Result<(), String> {
-    let mut missed = status.retirements.iter().filter(|(_, id)| !folder.knows_retirement(id));
+pub(super) fn check_retirements(
+    folder: &ClusterFolder,
+    recorded: &BTreeMap<String, String>,
+) -> Result<(), String> {
+    let known = folder.retirements()?;
+    let mut missed = recorded.iter().filter(|(_, id)| !known.contains(*id));
     match missed.find(|(host, _)| folder.has_machine(host) && !folder.is_retired(host)) {
         None => Ok(()),
         Some((host, _)) => Err(format!(

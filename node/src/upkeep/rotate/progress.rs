@@ -1,6 +1,6 @@
 //! How far a rotation is. It is stored before each phase's files are written, so no interruption loses a key that was handed out.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
 
 use node_env::Ambient as _;
@@ -20,8 +20,9 @@ pub(super) struct Progress<R> {
     pub(super) is_confirmed: bool,
     /// When the new keys were drawn. They withdraw nothing that leaked later.
     pub(super) began_unix_ms: u64,
-    /// The machines that were retired meanwhile, and so have the new keys.
-    pub(super) retired_meanwhile: BTreeSet<String>,
+    /// The cluster's retirements before the first delivery. A machine with a later one may have the new keys.
+    #[serde(default)]
+    pub(super) retired_before: BTreeMap<String, String>,
     pub(super) rotation: R,
 }
 
@@ -32,7 +33,7 @@ impl<R: Rotation> Progress<R> {
             is_written: false,
             is_confirmed: false,
             began_unix_ms: RealAmbient.unix_ms(),
-            retired_meanwhile: BTreeSet::new(),
+            retired_before: BTreeMap::new(),
             rotation,
         }
     }
@@ -45,13 +46,6 @@ impl<R: Rotation> Progress<R> {
         let stored = serde_json::from_str::<Self>(&folder.read(&Self::file())?).ok();
         let stored = stored.filter(|it| it.phase < it.rotation.phases().len());
         stored.map(Some).ok_or_else(|| format!("{} is corrupt, or from a newer version", Self::file()))
-    }
-
-    /// Does nothing unless such a rotation is unfinished.
-    pub(super) fn note_retirement(folder: &ClusterFolder, host: &str) -> Result<(), String> {
-        let Some(mut progress) = Self::load(folder)? else { return Ok(()) };
-        progress.retired_meanwhile.insert(host.to_owned());
-        progress.save(folder)
     }
 
     pub(super) fn is_new(&self) -> bool {
