@@ -59,8 +59,11 @@ impl Invite {
             }
             (true, false) => return Err(format!("there is no folder {shown}: leave out --renew")),
             (false, false) => {
-                let usual = folder.read(&format!("{PRIVATE}/{DATA_DIRS}")).unwrap_or_default();
-                let usual = Vec::from_iter(usual.lines().filter_map(|line| data_dir(line).ok()));
+                let usual = folder.read_if_present(&format!("{PRIVATE}/{DATA_DIRS}"))?.unwrap_or_default();
+                let usual = usual.lines().filter(|line| !line.trim().is_empty()).map(data_dir);
+                let usual = usual
+                    .collect::<Result<Vec<_>, _>>()
+                    .map_err(|why| format!("{PRIVATE}/{DATA_DIRS}: {why}"))?;
                 write_machine(
                     &folder,
                     host,
@@ -136,7 +139,7 @@ impl Cluster {
 fn write_machine(folder: &ClusterFolder, host: &str, data_dirs: &[String]) -> Result<(), String> {
     let mut files = shared_files(folder)?;
     let mut settings = settings(host, &folder.members()?, data_dirs);
-    if folder.path.join(DISK_KEY).exists() {
+    if files.iter().any(|(name, ..)| *name == DISK_KEY) {
         settings += &format!("\nencryption-key-file = \"{DISK_KEY}\"\n");
     }
     files.extend(folder.authority()?.for_machine(host)?);
@@ -149,7 +152,7 @@ fn renew(folder: &ClusterFolder, host: &str) -> Result<(), String> {
     folder.point_at(host, &folder.members()?)?;
     for (name, _, text) in shared_files(folder)? {
         let own = format!("{host}/{name}");
-        if let Some(old) = folder.read(&own).ok().filter(|old| *old != text) {
+        if let Some(old) = folder.read_if_present(&own)?.filter(|old| *old != text) {
             let kept = format!("{OLD_KEYS}/{host}-{}-{name}", &random_secret()[..8]);
             folder.write(&kept, &old)?;
             println!("{own} differed from {name}, and is replaced. Its former text is in {kept}.");
@@ -161,7 +164,7 @@ fn renew(folder: &ClusterFolder, host: &str) -> Result<(), String> {
 }
 
 fn shared_files(folder: &ClusterFolder) -> Result<Vec<(&'static str, u32, String)>, String> {
-    let disk_key = folder.path.join(DISK_KEY).exists().then_some((DISK_KEY, 0o600));
+    let disk_key = folder.read_if_present(DISK_KEY)?.map(|_| (DISK_KEY, 0o600));
     let files = [(SECRETS, 0o600), ("ca.pem", 0o644)].into_iter().chain(disk_key);
     files.map(|(name, mode)| Ok((name, mode, folder.read(name)?))).collect()
 }

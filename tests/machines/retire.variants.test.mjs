@@ -79,7 +79,7 @@ test("a retired machine gets no keys through an outdated folder, and keeps none 
   await cluster.run("holdfast cluster wait --nodes 4 --timeout 2m");
   await cluster.assertRefused(rotate("certificates --folder first"), /nothing was changed: d\.example has no folder here/);
   await cluster.run(`cp -r cluster second; ${rotate("secrets --step")}; cp -r cluster outdated`);
-  await cluster.assertRefused(rotate("certificates --folder second --timeout 5s"), /nothing was changed.*a data key that its secrets\.toml in this folder lacks/);
+  await cluster.assertRefused(rotate("certificates --folder second --timeout 5s"), /nothing was changed.*a data key that second\/a\.example\/secrets\.toml lacks/);
   await cluster.run("holdfast cluster drain d.example");
   await cluster.assertRefused(rotate("secrets --yes"), /nothing was delivered: d\.example is drained, but not retired/);
   await cluster.run("holdfast cluster retire d.example --timeout 2m; cp d/d.example/{secrets.toml,ca.pem} .");
@@ -101,13 +101,13 @@ test("a retired machine gets no keys through an outdated folder, and keeps none 
 
 test("no rotation runs from a folder that lacks the current disk key or CA", async (t) => {
   const cluster = await new Cluster(t).start("", "--encrypt");
-  for (const [what, lacking] of [["disk-key", /its disk\.key in this folder lacks/], ["certificates --new-ca", /a CA that this folder lacks/]]) {
+  for (const [what, lacking] of [["disk-key", /outdated\/a\.example\/disk\.key lacks/], ["certificates --new-ca", /a CA that this folder lacks/]]) {
     await cluster.run(`rm -rf outdated; cp -r cluster outdated; holdfast cluster rotate ${what} --yes ${DELIVER}`);
     await cluster.assertRefused(`holdfast cluster rotate secrets --yes --folder outdated --timeout 5s ${DELIVER}`, lacking);
     await cluster.run("cmp cluster/secrets.toml outdated/secrets.toml; cmp cluster/secrets.toml a/a.example/secrets.toml");
   }
   await cluster.run(`holdfast cluster rotate secrets --step ${DELIVER}; cp -r cluster midway; holdfast cluster rotate disk-key ${DELIVER}`);
-  await cluster.assertRefused(`holdfast cluster rotate secrets --yes --folder midway ${DELIVER}`, /nothing was delivered.*its disk\.key in this folder lacks/);
+  await cluster.assertRefused(`holdfast cluster rotate secrets --yes --folder midway ${DELIVER}`, /nothing was delivered.*midway\/.\.example\/disk\.key lacks/);
   await cluster.run(`holdfast cluster rotate secrets --yes ${DELIVER}`);
 });
 

@@ -101,11 +101,15 @@ impl Rotation for NewCertificates {
         used.any(|it| !self.issuers.contains(&it.issuer)).then_some(UNKNOWN_CA)
     }
 
-    fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str> {
-        let known = CertificateFacts::read(&source.join(CA)).ok()?;
+    fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String> {
         let used = node.machine.iter().flat_map(|machine| &machine.certificates).chain(private_of(node));
-        let mut private = used.filter(|it| is_private(&it.issuer));
-        private.any(|it| known.iter().all(|ca| ca.issuer != it.issuer)).then_some(UNKNOWN_CA)
+        let private = Vec::from_iter(used.filter(|it| is_private(&it.issuer)));
+        if private.is_empty() {
+            return Ok(());
+        }
+        let known = CertificateFacts::read(&source.join(CA))?;
+        let are_known = private.iter().all(|it| known.iter().any(|ca| ca.issuer == it.issuer));
+        if are_known { Ok(()) } else { Err(UNKNOWN_CA.to_owned()) }
     }
 
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {

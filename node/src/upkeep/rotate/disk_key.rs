@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::progress::Progress;
 use super::{IS_AHEAD, Rotation};
-use crate::cluster_folder::{ClusterFolder, OLD_KEYS, read};
+use crate::cluster_folder::{ClusterFolder, OLD_KEYS, read, read_if_present};
 use crate::config::random_secret;
 use crate::init::DISK_KEY;
 
@@ -28,7 +28,7 @@ pub(super) fn resume(folder: &ClusterFolder) -> Result<Progress<NewDiskKey>, Str
     let old_ids = ids(&rotation.old)?;
     ids(&rotation.both())?;
     for host in folder.machines()? {
-        let own = folder.read(&format!("{host}/{DISK_KEY}")).and_then(|text| ids(&text)).unwrap_or_default();
+        let own = ids_in(&folder.source_of(&host).join(DISK_KEY))?.unwrap_or_default();
         if own.iter().any(|id| !old_ids.contains(id)) {
             return Err(format!(
                 "{host}/{DISK_KEY} has a key that {DISK_KEY} lacks, and it would be lost: append it there first"
@@ -64,10 +64,18 @@ impl Rotation for NewDiskKey {
         has_other.then_some("it has a key that this folder's disk.key lacks. Unless the folder is an outdated copy, put its keys first in that machine's file, and remove the others once `holdfast doctor` calls them old")
     }
 
-    fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str> {
-        let known = ids(&read(&source.join(DISK_KEY)).ok()?).ok()?;
-        let has_other = node.machine.as_ref()?.disk_keys.iter().any(|id| !known.contains(id));
-        has_other.then_some("it has a key that its disk.key in this folder lacks. Either the folder is an outdated copy, or that machine has an outdated key: see `holdfast doctor`. If its key is kept elsewhere, remove that file")
+    fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String> {
+        let file = source.join(DISK_KEY);
+        let Some(known) = ids_in(&file)? else { return Ok(()) };
+        let mut used = node.machine.iter().flat_map(|machine| &machine.disk_keys);
+        if used.all(|id| known.contains(id)) {
+            return Ok(());
+        }
+        let file = file.display();
+        Err(format!(
+            "it has a disk key that {file} lacks. Either the folder is an outdated copy, or that machine has an outdated key: see \
+             `holdfast doctor`. If you keep its key elsewhere, move {file} out of this folder"
+        ))
     }
 
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {
@@ -95,6 +103,13 @@ impl Rotation for NewDiskKey {
     fn advice(&self) -> &'static str {
         "Earlier copies of the data folders need the old key, which is in key_rotation/."
     }
+}
+
+/// `None`: there is no such file, as when the key is kept elsewhere.
+fn ids_in(file: &Path) -> Result<Option<Vec<String>>, String> {
+    let Some(text) = read_if_present(file)? else { return Ok(None) };
+    let keys = OperatorKeys::parse(&text).map_err(|why| format!("{}: {why}", file.display()))?;
+    Ok(Some(keys.ids()))
 }
 
 fn ids(text: &str) -> Result<Vec<String>, String> {

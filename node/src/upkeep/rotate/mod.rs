@@ -82,8 +82,9 @@ trait Rotation: serde::Serialize + serde::de::DeserializeOwned {
     /// Why this folder's files must not be delivered to a node: it has other keys, or is past `phase`.
     fn misfit(&self, phase: usize, node: &NodeDetails) -> Option<&'static str>;
 
-    /// Says so if a node has a key of this kind that its files in `source` lack, while no such rotation is unfinished.
-    fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str>;
+    /// Errors unless the files in `source` are readable, and have each of the node's keys of this kind. It applies while no such
+    /// rotation is unfinished.
+    fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String>;
 
     /// Writes a phase into the folder. It is called again after an interruption.
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String>;
@@ -402,7 +403,7 @@ impl<R: Rotation> Run<'_, R> {
         remote.endpoints_only = true;
         let client = remote.client()?;
         client.set_token(self.folder.read("admin.key")?.trim())?;
-        if let Ok(own) = self.folder.read("ca.pem") {
+        if let Some(own) = self.folder.read_if_present("ca.pem")? {
             client.set_trust(Trust::ca([own, remote.ca_pem()?].join("\n").as_bytes())?.and_system());
         }
         Ok(client)

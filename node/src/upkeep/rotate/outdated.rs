@@ -76,9 +76,9 @@ fn check_kind<R: Rotation>(
     if R::NAME == skipped {
         return Ok(());
     }
-    let fault = match Progress::<R>::load(folder)? {
-        Some(unfinished) => unfinished.rotation.misfit(unfinished.phase, node),
-        None => R::unknown_key(node, &folder.source_of(host)),
+    let Some(unfinished) = Progress::<R>::load(folder)? else {
+        return R::check_known(node, &folder.source_of(host));
     };
+    let fault = unfinished.rotation.misfit(unfinished.phase, node);
     fault.map_or(Ok(()), |why| Err(why.to_owned()))
 }

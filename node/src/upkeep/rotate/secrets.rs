@@ -78,10 +78,17 @@ impl Rotation for NewSecrets {
         (!fits).then_some("its secrets are not those of this folder. Unless the folder is an outdated copy, copy its secrets.toml to that machine")
     }
 
-    fn unknown_key(node: &NodeDetails, source: &Path) -> Option<&'static str> {
-        let known = Secrets::read(&source.join(SECRETS)).ok()?.ids().data_keys;
-        let has_other = node.secrets.as_ref()?.data_keys.iter().any(|id| !known.contains(id));
-        has_other.then_some("it has a data key that its secrets.toml in this folder lacks. Unless the folder is an outdated copy, update that file")
+    fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String> {
+        let Some(used) = &node.secrets else { return Ok(()) };
+        let file = source.join(SECRETS);
+        let known = Secrets::read(&file).map_err(|error| error.to_string())?.ids().data_keys;
+        if used.data_keys.iter().all(|id| known.contains(id)) {
+            return Ok(());
+        }
+        Err(format!(
+            "it has a data key that {} lacks. Unless the folder is an outdated copy, update that file",
+            file.display()
+        ))
     }
 
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {
