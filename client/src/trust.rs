@@ -27,6 +27,12 @@ impl Trust {
         Self(self.0.and_system())
     }
 
+    /// Also accepts expired certificates from the CAs in `pem`, for the CLI's command that renews them.
+    #[doc(hidden)]
+    pub fn and_expired_from(self, pem: &[u8]) -> Result<Self, Error> {
+        Ok(Self(self.0.and_expired_from(Self::ca(pem)?.0)))
+    }
+
     /// Starts TLS with `host` on a connection, offering the protocol `alpn`.
     pub async fn handshake(&self, io: BoxIo, host: &str, alpn: &[u8]) -> io::Result<BoxIo> {
         self.0.handshake(io, host, alpn).await

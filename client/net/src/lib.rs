@@ -1,5 +1,6 @@
 //! Tasks and outgoing connections. Both the client and the node use them, so an edit of the client does not rebuild the node.
 
+mod expired;
 mod roots;
 pub mod tasks;
 #[cfg(feature = "tcp")]

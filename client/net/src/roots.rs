@@ -4,12 +4,14 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use holdfast_core::pem::without_byte_order_marks;
+use rustls::client::WebPkiServerVerifier;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use crate::BoxIo;
+use crate::expired::ExpiryWaiver;
 
 /// Starts the message of a handshake that a retry would not help.
 pub const TLS_REFUSED: &str = "TLS with ";
@@ -19,12 +21,14 @@ pub const TLS_REFUSED: &str = "TLS with ";
 pub struct Roots {
     given: Arc<RootCertStore>,
     has_system_roots: bool,
+    /// The CAs whose expired certificates are accepted too.
+    for_expired: Option<Arc<RootCertStore>>,
 }
 
 impl Roots {
     /// The operating system's roots, or those that `SSL_CERT_FILE` names. They are read at the first handshake.
     pub fn system() -> Self {
-        Self { given: Arc::new(RootCertStore::empty()), has_system_roots: true }
+        Self { given: Arc::new(RootCertStore::empty()), has_system_roots: true, for_expired: None }
     }
 
     /// Only the CA certificates in `pem`. Errors if there is none.
@@ -34,13 +38,19 @@ impl Roots {
         if roots.is_empty() {
             return Err("there is no CA certificate in PEM");
         }
-        Ok(Self { given: Arc::new(roots), has_system_roots: false })
+        Ok(Self { given: Arc::new(roots), has_system_roots: false, for_expired: None })
     }
 
     /// These and the system's.
     #[must_use]
     pub fn and_system(self) -> Self {
         Self { has_system_roots: true, ..self }
+    }
+
+    /// Also accepts expired certificates from the CAs that were given to `issuers`, and never from the system's.
+    #[must_use]
+    pub fn and_expired_from(self, issuers: Self) -> Self {
+        Self { for_expired: Some(issuers.given), ..self }
     }
 
     /// Starts TLS with `host` on a connection, offering the protocol `alpn`.
@@ -52,12 +62,22 @@ impl Roots {
                 SYSTEM.get_or_init(|| rustls_native_certs::load_native_certs().certs).clone(),
             );
         }
-        let mut config =
-            ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-                .with_safe_default_protocol_versions()
-                .map_err(io::Error::other)?
-                .with_root_certificates(roots)
-                .with_no_client_auth();
+        let roots = Arc::new(roots);
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let mut config = ClientConfig::builder_with_provider(provider.clone())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .with_root_certificates(roots.clone())
+            .with_no_client_auth();
+        if let Some(issuers) = &self.for_expired {
+            let verifier = |roots| {
+                WebPkiServerVerifier::builder_with_provider(roots, provider.clone())
+                    .build()
+                    .map_err(io::Error::other)
+            };
+            let waiver = ExpiryWaiver { usual: verifier(roots)?, for_expired: verifier(issuers.clone())? };
+            config.dangerous().set_certificate_verifier(Arc::new(waiver));
+        }
         config.alpn_protocols = vec![alpn.to_vec()];
         let name =
             ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;

@@ -117,7 +117,7 @@ impl Rotation for NewCertificates {
         let old_pem = if phase > SWITCH { "" } else { &self.old_ca_pem };
         folder.write_everywhere(CA, &[new_pem, old_pem].concat())?;
         match phase {
-            // The nodes can report nothing until they have valid certificates again.
+            // Clients are locked out, and no machine can restart, until the certificates are valid again.
             0 if self.had_expired && self.can_renew => folder.reissue_all(&folder.authority()?),
             0 if self.had_expired => folder.reissue_all(new_ca),
             SWITCH if self.can_renew => {
@@ -164,10 +164,6 @@ impl Rotation for NewCertificates {
     fn losses<'a>(&'a self, phase: usize, _: &'a Client) -> LocalBoxFuture<'a, Result<Vec<String>, Failure>> {
         let loss = "clients, proxies, mirrors and an etcd of your own that trust only the old CA: give them this folder's ca.pem, which has both";
         Box::pin(async move { Ok(Vec::from_iter((phase == SWITCH).then(|| loss.to_owned()))) })
-    }
-
-    fn is_locked_out(&self, phase: usize) -> bool {
-        self.had_expired && phase == 0
     }
 
     fn advice(&self) -> &'static str {

@@ -104,11 +104,6 @@ trait Rotation: serde::Serialize + serde::de::DeserializeOwned {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// Whether no node can be asked until the files are delivered.
-    fn is_locked_out(&self, _phase: usize) -> bool {
-        false
-    }
-
     /// The last words to the operator.
     fn advice(&self) -> &'static str;
 }
@@ -203,11 +198,7 @@ impl<R: Rotation> Run<'_, R> {
 
     /// A machine that is down would be locked out, so nothing begins without it.
     async fn check_start(&mut self) -> Result<(), Failure> {
-        let Some(status) = self.status().await? else {
-            let warning = "nothing was changed: the nodes' certificates have expired, so they cannot confirm that this folder is \
-                           current. With --yes, it replaces the *.pem on every machine";
-            return if self.options.yes { Ok(()) } else { Err(Failure::precondition(warning.to_owned())) };
-        };
+        let status = self.status().await?;
         super::check_level(&status)?;
         self.progress.retired_before =
             self.check_machines(&status).await.map_err(|why| format!("nothing was changed: {why}"))?;
@@ -241,35 +232,27 @@ impl<R: Rotation> Run<'_, R> {
 
     async fn deliver(&self) -> Result<(), Failure> {
         let rotation = &self.progress.rotation;
-        let mut lagging = BTreeMap::new();
-        match self.status().await? {
-            None => lagging.extend(self.folder.machines()?.into_iter().map(|host| (host, None))),
-            Some(status) => {
-                self.check_machines(&status).await.map_err(|why| format!("nothing was delivered: {why}"))?;
-                for node in self.nodes(&status) {
-                    let Some(details) = &node.details else { continue };
-                    self.check_keys(node, details).map_err(|why| {
-                        printable(&format!("nothing was delivered: {}: {why}", machine_of(node)))
-                    })?;
-                }
-                // Not every file shows in a report, so a phase goes to all machines until it is confirmed.
-                let lacks = |node: &&NodeStatus| {
-                    !self.progress.is_confirmed
-                        || node.details.as_ref().is_none_or(|it| self.lag(node, it).is_err())
-                };
-                for node in self
-                    .nodes(&status)
-                    .filter(lacks)
-                    .filter(|node| !self.folder.is_retired(&machine_of(node)))
-                {
-                    let details: &mut Option<_> = lagging.entry(machine_of(node)).or_default();
-                    *details = details.take().or_else(|| node.details.clone());
-                }
+        let status = self.status().await?;
+        self.check_machines(&status).await.map_err(|why| format!("nothing was delivered: {why}"))?;
+        let mut lagging = BTreeMap::<_, Option<&NodeDetails>>::new();
+        for node in self.nodes(&status) {
+            let host = machine_of(node);
+            let details = node.details.as_ref();
+            if let Some(details) = details {
+                self.check_keys(node, details)
+                    .map_err(|why| printable(&format!("nothing was delivered: {host}: {why}")))?;
+            }
+            // Not every file shows in a report, so a phase goes to all machines until it is confirmed.
+            let has_phase =
+                self.progress.is_confirmed && details.is_some_and(|it| self.lag(node, it).is_ok());
+            if !has_phase && !self.folder.is_retired(&host) {
+                let known = lagging.entry(host).or_default();
+                *known = known.or(details);
             }
         }
         let mut failures = Vec::new();
         for (host, details) in lagging {
-            let delivered = self.send(&host, &rotation.files(details.as_ref()));
+            let delivered = self.send(&host, &rotation.files(details));
             failures.extend(delivered.err().map(|why| format!("{host}: {why}")));
         }
         if failures.is_empty() {
@@ -314,10 +297,7 @@ impl<R: Rotation> Run<'_, R> {
     ) -> Result<(), Failure> {
         let client = self.client()?;
         let look = async |_| {
-            let (_, status) = match client.wire_status(None).await {
-                Err(error) if self.is_locked_out(&error) => return Ok(hindered_by([error.to_string()])),
-                answer => answer?,
-            };
+            let (_, status) = client.wire_status(None).await?;
             let mut obstacles = BTreeSet::from_iter(
                 status.nodes.is_empty().then(|| "the node that answers has no layout".to_owned()),
             );
@@ -373,21 +353,15 @@ impl<R: Rotation> Run<'_, R> {
         })
     }
 
-    /// With a check, which renews the nodes' reports. `None`: the nodes' certificates have expired.
-    async fn status(&self) -> Result<Option<StatusResponse>, Failure> {
+    /// With a check, which renews the nodes' reports.
+    async fn status(&self) -> Result<StatusResponse, Failure> {
         match self.client()?.wire_status(Some(Check::default())).await {
-            Ok((_, status)) => Ok(Some(status)),
+            Ok((_, status)) => Ok(status),
             Err(error) if *error.code() == Code::Unauthenticated => Err(Failure::from(error).with(
                 "The cluster does not accept this folder's admin key: is the folder an outdated copy?",
             )),
-            Err(error) if self.is_locked_out(&error) => Ok(None),
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// Whether a node presents a certificate that this phase is to replace.
-    fn is_locked_out(&self, error: &holdfast::Error) -> bool {
-        self.progress.rotation.is_locked_out(self.progress.phase) && error.to_string().contains("expired")
     }
 
     /// With the folder's present admin key and CAs, which a rotation changes.
@@ -404,7 +378,12 @@ impl<R: Rotation> Run<'_, R> {
         let client = remote.client()?;
         client.set_token(self.folder.read("admin.key")?.trim())?;
         if let Some(own) = self.folder.read_if_present("ca.pem")? {
-            client.set_trust(Trust::ca([own, remote.ca_pem()?].join("\n").as_bytes())?.and_system());
+            let mut trust = Trust::ca(format!("{own}\n{}", remote.ca_pem()?).as_bytes())?.and_system();
+            // The nodes must confirm that this folder is current, also after their certificates have expired.
+            if self.options.kind == Kind::Certificates {
+                trust = trust.and_expired_from(own.as_bytes())?;
+            }
+            client.set_trust(trust);
         }
         Ok(client)
     }
