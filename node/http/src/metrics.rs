@@ -131,7 +131,7 @@ impl Collector for ReportCollector {
             ),
             (
                 "clock_offset_seconds",
-                "Distance to the nearest peer's clock",
+                "Distance to the nearest clock of another machine",
                 Some(report.clock_offset_ms / 1000),
             ),
             ("scrub_late", "1 while a scrub takes longer than scrub-every-s", Some(report.scrub_late.into())),

@@ -102,7 +102,8 @@ impl Reporter {
         }
         let repair_holds = self.repair_holds.lock().clone();
         let corrupt_partitions = self.anti_entropy.corrupt().iter().count() as u32;
-        Some(v1::NodeDetails { corrupt_partitions, repair_holds, ..self.cluster.details() })
+        let unix_ms = Some(self.cluster.unix_ms());
+        Some(v1::NodeDetails { corrupt_partitions, repair_holds, unix_ms, ..self.cluster.details() })
     }
 
     /// The latest report of a node.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_core::placement::ClockSpan;
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_proto::v1::{EtcdMember, Finding, StatusResponse};
 
@@ -21,6 +22,20 @@ pub(super) fn single_domain(status: &StatusResponse) -> Option<Finding> {
     let loss = &status.risks.iter().find(|risk| risk.domains == 1)?.loss;
     let remedy = format!("spread the cluster over three {loss}s, or rely on backups");
     Some(Finding::warning("loss", format!("all replicas share one {loss}"), remedy))
+}
+
+/// Each clock can be near another, while two are too far apart to date a write without the third.
+pub(super) fn clock_spread(status: &StatusResponse) -> Option<Finding> {
+    let nodes = status.nodes.iter().filter(|node| !is_retired(node));
+    let clocks = nodes.filter_map(|node| Some((node.details.as_ref()?.unix_ms?, super::machine_of(node))));
+    let (earliest_unix_ms, behind) = clocks.clone().min()?;
+    let (latest_unix_ms, ahead) = clocks.max()?;
+    let span = ClockSpan { earliest_unix_ms, latest_unix_ms };
+    (!span.agree()).then(|| {
+        let minutes = span.spread_ms() / 60_000;
+        let problem = format!("the clocks of {behind} and {ahead} are {minutes} minutes apart");
+        Finding::warning("clock", problem, "check `date -u` on both, and run NTP")
+    })
 }
 
 fn partitions(status: &StatusResponse) -> Option<Finding> {

@@ -35,6 +35,9 @@ pub(crate) fn examine(status: &mut StatusResponse) {
         findings.extend(node::findings(node, status.unix_ms));
         findings.extend(machine::findings(node, status.unix_ms));
     }
+    if findings.iter().all(|finding| finding.code != "clock") {
+        findings.extend(cluster::clock_spread(status));
+    }
     // The disks of one machine report the same.
     let mut seen = BTreeSet::new();
     findings.retain(|finding| seen.insert(finding.problem.clone()));

@@ -69,6 +69,18 @@ fn each_fault_has_one_finding() {
 }
 
 #[test]
+fn clocks_that_drift_in_both_directions_are_found() {
+    for (step_minutes, expected) in [(7, ""), (10, "warning clock")] {
+        let drift = |status: &mut StatusResponse| {
+            for (node, steps) in status.nodes.iter_mut().zip(0..) {
+                node.details.as_mut().unwrap().unix_ms = Some(NOW_MS + steps * step_minutes * 60_000);
+            }
+        };
+        assert_eq!(found(drift), expected);
+    }
+}
+
+#[test]
 fn certificates_warn_from_30_days_unless_acme_is_still_on_time() {
     for (automatic, days_left, expected) in [
         (false, 31, ""),
