@@ -6,10 +6,12 @@
 //! * `stop`: after a yes from `ok-to-stop` or `maintenance`, a quorum of the other disks holds every key, and serves it.
 //! * `wait`: after a yes from `cluster wait`, every disk runs and holds all its keys.
 //! * `repair`: repair sends no disk more than fits, has no put refused, and never leaves a quorum on one machine. Maintenance suspends repair.
+//! * `retired`: a node answers every acknowledged retirement or fails, also after the registry has lost its data.
 //! * `stuck`: a healthy cluster gets a yes, and an absence is repaired where there is room.
 
 mod absence;
 mod checks;
+mod retirements;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -78,7 +80,8 @@ pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
     upkeep.recover()?;
     upkeep.check_spread()?;
     let machine = upkeep.any_machine();
-    upkeep.stop_if_ok(&machine)?.map_err(|reasons| Failure::of_oracle("stuck", reasons))
+    upkeep.stop_if_ok(&machine)?.map_err(|reasons| Failure::of_oracle("stuck", reasons))?;
+    upkeep.retire_and_forget()
 }
 
 impl Upkeep<'_> {
