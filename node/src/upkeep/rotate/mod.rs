@@ -178,6 +178,7 @@ impl<R: Rotation> Run<'_, R> {
         let Progress { began_unix_ms, retired_before, rotation, .. } = &self.progress;
         let mut retired_meanwhile = self.retirements().await.map_err(|why| format!("{UNFINISHED}: {why}"))?;
         retired_meanwhile.retain(|host, id| retired_before.get(host) != Some(id));
+        self.name_left_out().await?;
         self.progress.end(self.folder)?;
         if !retired_meanwhile.is_empty() {
             let hosts = printable(&Vec::from_iter(retired_meanwhile.into_keys()).join(" and "));
@@ -193,6 +194,24 @@ impl<R: Rotation> Run<'_, R> {
             rotation.advice(),
             time_text(*began_unix_ms)
         ));
+        Ok(())
+    }
+
+    /// A machine that is drained and stopped, or invited and not started, holds no rotation up.
+    async fn name_left_out(&self) -> Result<(), Failure> {
+        let (_, status) = self.client()?.wire_status(None).await?;
+        let rotated = BTreeSet::from_iter(self.nodes(&status).map(machine_of));
+        let machines = self.folder.machines()?;
+        // Pods use the files at the top, and none of the machines' folders.
+        if machines.iter().all(|host| !rotated.contains(host)) {
+            return Ok(());
+        }
+        for host in machines.iter().filter(|host| !rotated.contains(*host)) {
+            report(&format!(
+                "{host} is not running in the cluster, so it was left out: copy {} to it before it starts, or retire it.\n",
+                self.folder.source_of(host).display()
+            ));
+        }
         Ok(())
     }
 
