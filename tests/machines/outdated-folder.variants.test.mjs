@@ -1,0 +1,85 @@
+// A rotation recognizes an outdated or damaged `cluster/`, also when the cluster has trouble of its own.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { until } from "../harness/wait.mjs";
+import { Cluster, DELIVER } from "./cluster.mjs";
+import { enterLab } from "./lab.mjs";
+import { Clock } from "./procedures/clock.mjs";
+
+enterLab();
+
+const rotate = (flags) => `holdfast cluster rotate ${flags} --yes ${DELIVER}`;
+const RETIRE = "holdfast cluster retire d.example --timeout 2m";
+const WAS_RETIRED = /nothing was changed: d\.example was retired/;
+
+/** Leaves a copy of `cluster/` in `outdated/`. */
+async function addFourthMachine(cluster) {
+  await cluster.run("holdfast cluster invite d.example; cp -r cluster outdated");
+  await cluster.install("d");
+  await cluster.run("holdfast cluster wait --nodes 4 --timeout 2m");
+}
+
+test("a retirement outlives etcd, and a second one outdates the copies in between", async (t) => {
+  const cluster = await new Cluster(t).start();
+  await addFourthMachine(cluster);
+  await cluster.run(`${RETIRE}; holdfast cluster undrain d.example; cp d/d.example/secrets.toml .`);
+  const lost = cluster.etcdPid("a");
+  await cluster.run("for state in [abc]/*/state; do mv $state/etcd $state/gone; done");
+  await until("etcd starts anew", () => cluster.etcdPid("a") !== lost);
+  await cluster.run("holdfast cluster wait --nodes 4 --timeout 2m");
+  await cluster.assertRefused(rotate("secrets --folder outdated"), WAS_RETIRED);
+
+  await cluster.run("holdfast cluster invite d.example --renew; cp -r cluster taken-back");
+  await cluster.run(`holdfast cluster drain d.example; ${RETIRE}; holdfast cluster undrain d.example`);
+  await cluster.assertRefused(rotate("secrets --folder taken-back"), WAS_RETIRED);
+  await cluster.run("cmp secrets.toml d/d.example/secrets.toml");
+});
+
+test("a copy that never knew a machine does not call a rotation complete whose keys left with it", async (t) => {
+  const cluster = await new Cluster(t).start();
+  await cluster.run(`${rotate("secrets --step")}; cp -r cluster midway`);
+  await addFourthMachine(cluster);
+  await cluster.run(RETIRE);
+  await cluster.kill("d");
+  await cluster.assertRefused(rotate("secrets --folder midway"), /from before d\.example was retired/);
+});
+
+test("expired certificates are renewed only from the current folder", async (t) => {
+  const cluster = new Cluster(t);
+  const clock = new Clock(cluster.path("clock"), 900);
+  const spawn = cluster.spawn.bind(cluster);
+  cluster.spawn = (script) => spawn(`${clock.exports()}\n${script}`);
+  await cluster.start();
+  await addFourthMachine(cluster);
+  await cluster.run(`${RETIRE}; cp d/d.example/{ca,etcd-key}.pem .; holdfast init other --host a.example,b.example,c.example`);
+  clock.set(0);
+  await cluster.assertRefused(rotate("secrets"), /expired/);
+  // HOLDFAST_CA still names the nodes' CA, but only the folder's own may have signed an expired certificate.
+  await cluster.assertRefused(rotate("certificates --folder other"), /UnknownIssuer/);
+  await cluster.assertRefused(rotate("certificates --endpoint https://192.0.2.1:7070"), /not valid for name/);
+  await cluster.assertRefused(rotate("certificates --new-ca --folder outdated"), WAS_RETIRED);
+  assert.match(await cluster.run(`holdfast cluster rotate certificates ${DELIVER}`), /rotation is complete/);
+  await cluster.run("holdfast cluster status; cmp ca.pem d/d.example/ca.pem; cmp etcd-key.pem d/d.example/etcd-key.pem");
+});
+
+test("a key file that cannot be read is named, and only a missing disk key passes", async (t) => {
+  const cluster = await new Cluster(t).start("", "--encrypt");
+  for (const [name, kind] of [["disk.key", "secrets"], ["disk.key", "disk-key"], ["ca.pem", "secrets"], ["secrets.toml", "disk-key"]]) {
+    const file = `damaged/b.example/${name}`;
+    for (const damage of [`echo nonsense > ${file}`, `ln -sf unmounted ${file}`]) {
+      await cluster.run(`rm -rf damaged; cp -r cluster damaged; ${damage}`);
+      await cluster.assertRefused(rotate(`${kind} --folder damaged --timeout 3s`), new RegExp(file));
+      await cluster.run("test ! -e damaged/key_rotation");
+    }
+  }
+  await cluster.assertRefused("ln -sf unmounted damaged/disk.key; holdfast cluster invite d.example --folder damaged", /damaged\/disk\.key/);
+  assert.match(await cluster.run(`rm cluster/b.example/disk.key; ${rotate("secrets")}`), /rotation is complete/);
+});
+
+test("a rotation names a machine that it has left out", async (t) => {
+  const cluster = await new Cluster(t).start();
+  const printed = await cluster.run(`holdfast cluster invite d.example; ${rotate("secrets")}`);
+  assert.deepEqual(printed.match(/\S+(?= is not running in the cluster)/g), ["d.example"]);
+});
