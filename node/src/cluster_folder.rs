@@ -21,7 +21,7 @@ pub(crate) const PRIVATE: &str = "private_ca";
 pub(crate) const OLD_KEYS: &str = "key_rotation";
 /// An empty file in the folder of a retired machine, which rotations then leave out.
 const RETIRED: &str = "retired";
-/// In the private folder: the ids of the retirements that were made with this folder, one a line.
+/// In the private folder: the ids of the retirements that this folder knows of, one a line.
 const RETIREMENTS: &str = "retirements";
 /// Not etcd's usual ports, which the service of its package may hold.
 const ETCD_PORT: u16 = 7068;
@@ -109,15 +109,17 @@ impl ClusterFolder {
         self.has_machine(host) && self.path.join(host).join(RETIRED).exists()
     }
 
-    /// The mark comes first: a folder with the id alone would have taken the machine back.
-    pub(crate) fn mark_retired(&self, host: &str, id: &str) -> Result<(), String> {
-        self.write(&format!("{host}/{RETIRED}"), "")?;
+    pub(crate) fn mark_retired(&self, host: &str) -> Result<(), String> {
+        self.write(&format!("{host}/{RETIRED}"), "")
+    }
+
+    pub(crate) fn add_retirement(&self, id: &str) -> Result<(), String> {
         let mut ids = self.retirements()?;
         ids.insert(id.to_owned());
         self.write(&format!("{PRIVATE}/{RETIREMENTS}"), &(Vec::from_iter(ids).join("\n") + "\n"))
     }
 
-    /// The ids of the retirements that were made with this folder.
+    /// The ids of the retirements that this folder knows of.
     pub(crate) fn retirements(&self) -> Result<BTreeSet<String>, String> {
         let ids = self.read_if_present(&format!("{PRIVATE}/{RETIREMENTS}"))?.unwrap_or_default();
         Ok(ids.split_whitespace().map(str::to_owned).collect())

@@ -34,7 +34,12 @@ test("a retirement outlives etcd, and a second one outdates the copies in betwee
   await cluster.run("holdfast cluster invite d.example --renew; cp -r cluster taken-back");
   await cluster.run(`holdfast cluster drain d.example; ${RETIRE}; holdfast cluster undrain d.example`);
   await cluster.assertRefused(rotate("secrets --folder taken-back"), WAS_RETIRED);
+  await cluster.run("holdfast cluster invite d.example --renew; holdfast cluster drain d.example");
+  await cluster.run(`${RETIRE} --folder outdated; holdfast cluster undrain d.example`);
+  await cluster.assertRefused(rotate("secrets"), WAS_RETIRED);
+  await cluster.assertRefused(rotate("secrets --readmit c.example"), /c\.example was never retired/);
   await cluster.run("cmp secrets.toml d/d.example/secrets.toml");
+  await cluster.run(`${rotate("secrets --readmit d.example --step")}; ${rotate("secrets")}; cmp {cluster,d/d.example}/secrets.toml`);
 });
 
 test("a copy that never knew a machine does not call a rotation complete whose keys left with it", async (t) => {

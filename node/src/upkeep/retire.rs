@@ -66,7 +66,7 @@ impl Retire {
             return Ok(());
         }
         // Before the wait, which may be interrupted: a rotation must not hand new secrets to this machine.
-        self.record(&client, &status, folder.as_ref()).await?;
+        self.record(&client, folder.as_ref()).await?;
         drop(lock);
         let look = async |within_ms| {
             let (_, status) = client.wire_status(None).await?;
@@ -141,35 +141,19 @@ impl Retire {
         Ok(())
     }
 
-    /// The cluster learns of the retirement first. After an interruption, rotations then refuse the folder until this is repeated.
-    async fn record(
-        &self,
-        client: &Client,
-        status: &StatusResponse,
-        folder: Option<&ClusterFolder>,
-    ) -> Result<(), Failure> {
-        let machine = &self.machine;
-        let recorded = client.retirements().await.map_err(|error| Failure::from(error).with(NOT_RECORDED))?;
-        let id = match (recorded.get(machine), folder) {
-            (Some(id), Some(folder)) if self.continues(id, status, folder)? => id.clone(),
-            _ => {
-                let id = random_secret()[..16].to_owned();
-                let retirement = Some(Retirement { machine: machine.clone(), id: id.clone() });
-                let announced =
-                    client.announce(ChangeLayoutRequest { retirement, ..Default::default() }).await;
-                announced.map_err(|error| Failure::from(error).with(NOT_RECORDED))?;
-                id
-            }
-        };
-        Ok(folder.map_or(Ok(()), |folder| folder.mark_retired(machine, &id))?)
-    }
-
-    /// Whether this continues the retirement `id`. A machine that was taken back needs a new id, which no earlier copy of the
-    /// folder has.
-    fn continues(&self, id: &str, status: &StatusResponse, folder: &ClusterFolder) -> Result<bool, String> {
-        let was_taken_back = folder.retirements()?.contains(id) && !folder.is_retired(&self.machine);
-        let mut own = status.nodes.iter().filter(|node| machine_of(node) == self.machine);
-        Ok(!was_taken_back && own.all(|node| node.leaving == "drained"))
+    /// Each run draws an id that no copy of the folder has, since the machine may have been taken back with any of them. The
+    /// cluster learns it first, so after an interruption rotations refuse the folder until this is repeated.
+    async fn record(&self, client: &Client, folder: Option<&ClusterFolder>) -> Result<(), Failure> {
+        let id = &random_secret()[..16];
+        let retirement = Some(Retirement { machine: self.machine.clone(), id: id.to_owned() });
+        let announced = client.announce(ChangeLayoutRequest { retirement, ..Default::default() }).await;
+        announced.map_err(|error| Failure::from(error).with(NOT_RECORDED))?;
+        if let Some(folder) = folder {
+            // A folder with the id alone would have taken the machine back.
+            folder.mark_retired(&self.machine)?;
+            folder.add_retirement(id)?;
+        }
+        Ok(())
     }
 
     fn nodes(&self, status: &StatusResponse) -> Vec<NodeId> {

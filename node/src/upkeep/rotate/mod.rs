@@ -43,6 +43,9 @@ pub(crate) struct Rotate {
     /// With `secrets`, at a second site: take the new data key from the unfinished rotation in the first site's folder
     #[arg(long, value_name = "FOLDER")]
     data_key_of: Option<PathBuf>,
+    /// Give the new keys to this machine, which you have taken back since it was retired without this folder
+    #[arg(long, value_name = "MACHINE", value_parser = crate::init::host)]
+    readmit: Vec<String>,
     /// Do not ask before old credentials stop working
     #[arg(long)]
     yes: bool,
@@ -147,6 +150,9 @@ impl Rotate {
 impl<R: Rotation> Run<'_, R> {
     async fn finish(mut self) -> Result<(), Failure> {
         let phases = self.progress.rotation.phases();
+        for host in &self.options.readmit {
+            outdated::readmit(self.folder, host, &self.retirements().await?)?;
+        }
         if self.progress.is_new() {
             self.check_start().await?;
         }

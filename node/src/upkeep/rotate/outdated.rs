@@ -51,9 +51,25 @@ pub(super) fn check_retirements(
         None => Ok(()),
         Some((host, _)) => Err(format!(
             "{host} was retired, but not with this folder. Unless the folder is an outdated copy, run `holdfast cluster \
-             retire {host}` again beside it"
+             retire {host}` again beside it. If you have taken that machine back on purpose, add --readmit {host}"
         )),
     }
+}
+
+/// Has the folder accept that a machine was retired without it, and was taken back.
+pub(super) fn readmit(
+    folder: &ClusterFolder,
+    host: &str,
+    recorded: &BTreeMap<String, String>,
+) -> Result<(), String> {
+    let id =
+        recorded.get(host).ok_or_else(|| format!("{host} was never retired: leave out --readmit {host}"))?;
+    if !folder.has_machine(host) || folder.is_retired(host) {
+        return Err(format!(
+            "--readmit needs the machine's folder: take {host} back with `holdfast cluster invite` first"
+        ));
+    }
+    folder.add_retirement(id)
 }
 
 /// Errors if a node has keys that the folder lacks, of another kind than `R` is about to replace.
