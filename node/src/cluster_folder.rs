@@ -6,13 +6,15 @@ use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use node_encryption::OperatorKeys;
 use node_env::Ambient as _;
 use node_env::real::{RealAmbient, create_dir_durably};
 use node_machine::replace_file;
 use node_tls::CertificateFacts;
 
 use crate::authority::{Authority, is_private};
-use crate::init::host;
+use crate::config::Secrets;
+use crate::init::{DISK_KEY, host};
 use crate::secrets_file::SECRETS;
 
 /// It holds the CA's key and etcd's members. No host has this name, and `kubectl create secret --from-file` skips folders.
@@ -70,6 +72,16 @@ impl ClusterFolder {
 
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<(), String> {
         write(&self.path.join(name), text)
+    }
+
+    /// Errors if a file that all machines share is damaged. Only the secrets must exist.
+    pub(crate) fn check_shared_files(&self) -> Result<(), String> {
+        Secrets::read(&self.path.join(SECRETS)).map_err(|error| error.to_string())?;
+        disk_key_ids(&self.path.join(DISK_KEY))?;
+        if self.read_if_present("ca.pem")?.is_some() {
+            CertificateFacts::read(&self.path.join("ca.pem"))?;
+        }
+        Ok(())
     }
 
     /// Writes a file that all machines share.
@@ -137,8 +149,12 @@ impl ClusterFolder {
         self.path.join(PRIVATE).exists()
     }
 
+    /// Errors for a CA that `ca.pem` lacks, whose certificates would lock everybody out.
     pub(crate) fn authority(&self) -> Result<Authority, String> {
         let name = self.read(&format!("{PRIVATE}/name"))?.trim().to_owned();
+        if CertificateFacts::read(&self.path.join("ca.pem"))?.iter().all(|ca| ca.issuer != name) {
+            return Err(format!("{PRIVATE}/ holds a CA that ca.pem lacks: one of them is an outdated copy"));
+        }
         Ok(Authority { name, key_pem: self.read(&format!("{PRIVATE}/key.pem"))? })
     }
 
@@ -162,6 +178,8 @@ impl ClusterFolder {
     /// Replaces one machine's certificates. A valid one from another CA stays.
     pub(crate) fn reissue(&self, host: &str, authority: &Authority) -> Result<(), String> {
         let own = self.path.join(host);
+        // An unreadable certificate may be from another CA, and its key the only copy.
+        read_if_present(&own.join("cert.pem"))?;
         let is_foreign = CertificateFacts::read(&own.join("cert.pem")).is_ok_and(|chain| {
             !is_private(&chain[0].issuer) && chain[0].expires_unix_s > RealAmbient.unix_ms() / 1000
         });
@@ -216,6 +234,13 @@ pub(crate) fn in_url(host: &str) -> String {
     if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }
 
+/// `None`: there is no such file, as when the key is kept elsewhere.
+pub(crate) fn disk_key_ids(file: &Path) -> Result<Option<Vec<String>>, String> {
+    let Some(text) = read_if_present(file)? else { return Ok(None) };
+    let keys = OperatorKeys::parse(&text).map_err(|why| format!("{}: {why}", file.display()))?;
+    Ok(Some(keys.ids()))
+}
+
 /// A small text file, without its byte order mark.
 pub(crate) fn read(path: &Path) -> Result<String, String> {
     match File::open(path).and_then(|file| io::read_to_string(file.take(FILE_BYTES_MAX + 1))) {
@@ -228,7 +253,7 @@ pub(crate) fn read(path: &Path) -> Result<String, String> {
 }
 
 /// Only a missing file is `None`. A link to a missing one is an error, since its disk may not be mounted.
-pub(crate) fn read_if_present(path: &Path) -> Result<Option<String>, String> {
+fn read_if_present(path: &Path) -> Result<Option<String>, String> {
     match path.symlink_metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         _ => read(path).map(Some),

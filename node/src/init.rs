@@ -11,7 +11,7 @@ use node_cli::quoted;
 use node_env::real::create_dir_durably;
 
 use crate::authority::Authority;
-use crate::cluster_folder::read;
+use crate::cluster_folder::{ClusterFolder, read};
 use crate::config::{is_dns_name, random_secret};
 use crate::invite::Cluster;
 use crate::secrets_file::{SECRETS, SecretsFile};
@@ -135,6 +135,7 @@ impl Init {
 
     fn secrets(&self) -> Result<Vec<(&'static str, u32, String)>, String> {
         if let Some(folder) = &self.secrets_from {
+            ClusterFolder { path: folder.clone() }.check_shared_files()?;
             let names =
                 [SECRETS, "admin.key"].into_iter().chain(folder.join(DISK_KEY).exists().then_some(DISK_KEY));
             return names.map(|name| Ok((name, 0o600, read(&folder.join(name))?))).collect();

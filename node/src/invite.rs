@@ -48,6 +48,7 @@ impl Invite {
             ));
         }
         let _lock = folder.lock()?;
+        folder.check_shared_files()?;
         let host = &self.host;
         let own = folder.path.join(host);
         let shown = own.display();

@@ -79,7 +79,12 @@ test("a key file that cannot be read is named, and only a missing disk key passe
       await cluster.run("test ! -e damaged/key_rotation");
     }
   }
-  await cluster.assertRefused("ln -sf unmounted damaged/disk.key; holdfast cluster invite d.example --folder damaged", /damaged\/disk\.key/);
+  for (const damage of [": >", "ln -sf unmounted"]) {
+    await cluster.run(`rm -rf damaged; cp -r cluster damaged; ${damage} damaged/disk.key`);
+    for (const command of ["cluster invite d.example --folder", "cluster rotate secrets --folder", "init new --secrets-from"]) {
+      await cluster.assertRefused(`holdfast ${command} damaged`, /damaged\/disk\.key/);
+    }
+  }
   assert.match(await cluster.run(`rm cluster/b.example/disk.key; ${rotate("secrets")}`), /rotation is complete/);
 });
 
@@ -87,4 +92,12 @@ test("a rotation names a machine that it has left out", async (t) => {
   const cluster = await new Cluster(t).start();
   const printed = await cluster.run(`holdfast cluster invite d.example; ${rotate("secrets")}`);
   assert.deepEqual(printed.match(/\S+(?= is not running in the cluster)/g), ["d.example"]);
+});
+
+test("a CA's key that is offline or outdated signs nothing", async (t) => {
+  const cluster = await new Cluster(t).start();
+  await cluster.assertRefused(`mv cluster/private_ca vault; ${rotate("certificates --new-ca")}`, /lacks private_ca\/.*create it empty/);
+  await cluster.run(`mkdir cluster/private_ca; ${rotate("certificates --new-ca")}; holdfast cluster invite d.example`);
+  await cluster.assertRefused(`cp vault/* cluster/private_ca; ${rotate("certificates")}`, /a CA that ca\.pem lacks/);
+  await cluster.run("holdfast cluster wait --nodes 3 --timeout 2m");
 });

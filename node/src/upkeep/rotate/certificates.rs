@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::progress::Progress;
 use super::{IS_AHEAD, Rotation};
 use crate::authority::{Authority, is_private};
-use crate::cluster_folder::ClusterFolder;
+use crate::cluster_folder::{ClusterFolder, PRIVATE};
 
 const CA: &str = "ca.pem";
 const UNKNOWN_CA: &str = "it uses a CA that this folder lacks: is the folder an outdated copy?";
@@ -38,6 +38,11 @@ pub(super) fn resume(
     folder: &ClusterFolder,
     wants_new_ca: bool,
 ) -> Result<Progress<NewCertificates>, String> {
+    if !folder.path.join(PRIVATE).is_dir() && !folder.machines()?.is_empty() {
+        return Err(format!(
+            "this folder lacks {PRIVATE}/, which has the CA's key: put it back. If it is lost, create it empty, and use --new-ca"
+        ));
+    }
     let mut had_expired = match Progress::<NewCertificates>::load(folder)? {
         Some(progress) if progress.rotation.new_ca.is_some() || !wants_new_ca => return Ok(progress),
         renewal => renewal.is_some_and(|it| it.rotation.had_expired),

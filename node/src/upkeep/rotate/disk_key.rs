@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::progress::Progress;
 use super::{IS_AHEAD, Rotation};
-use crate::cluster_folder::{ClusterFolder, OLD_KEYS, read, read_if_present};
+use crate::cluster_folder::{ClusterFolder, OLD_KEYS, disk_key_ids, read};
 use crate::config::random_secret;
 use crate::init::DISK_KEY;
 
@@ -28,7 +28,7 @@ pub(super) fn resume(folder: &ClusterFolder) -> Result<Progress<NewDiskKey>, Str
     let old_ids = ids(&rotation.old)?;
     ids(&rotation.both())?;
     for host in folder.machines()? {
-        let own = ids_in(&folder.source_of(&host).join(DISK_KEY))?.unwrap_or_default();
+        let own = disk_key_ids(&folder.source_of(&host).join(DISK_KEY))?.unwrap_or_default();
         if own.iter().any(|id| !old_ids.contains(id)) {
             return Err(format!(
                 "{host}/{DISK_KEY} has a key that {DISK_KEY} lacks, and it would be lost: append it there first"
@@ -66,7 +66,7 @@ impl Rotation for NewDiskKey {
 
     fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String> {
         let file = source.join(DISK_KEY);
-        let Some(known) = ids_in(&file)? else { return Ok(()) };
+        let Some(known) = disk_key_ids(&file)? else { return Ok(()) };
         let mut used = node.machine.iter().flat_map(|machine| &machine.disk_keys);
         if used.all(|id| known.contains(id)) {
             return Ok(());
@@ -103,13 +103,6 @@ impl Rotation for NewDiskKey {
     fn advice(&self) -> &'static str {
         "Earlier copies of the data folders need the old key, which is in key_rotation/."
     }
-}
-
-/// `None`: there is no such file, as when the key is kept elsewhere.
-fn ids_in(file: &Path) -> Result<Option<Vec<String>>, String> {
-    let Some(text) = read_if_present(file)? else { return Ok(None) };
-    let keys = OperatorKeys::parse(&text).map_err(|why| format!("{}: {why}", file.display()))?;
-    Ok(Some(keys.ids()))
 }
 
 fn ids(text: &str) -> Result<Vec<String>, String> {

@@ -129,6 +129,7 @@ impl Rotate {
         }
         let folder = &ClusterFolder::find(self.folder.as_deref())?;
         let _lock = folder.lock()?;
+        folder.check_shared_files()?;
         match self.kind {
             Kind::Secrets => {
                 Run { options: self, folder, progress: secrets::resume(folder, self.data_key_of.as_deref())? }
