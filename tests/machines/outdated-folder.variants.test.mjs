@@ -51,19 +51,24 @@ test("a copy that never knew a machine does not call a rotation complete whose k
   await cluster.assertRefused(rotate("secrets --folder midway"), /from before d\.example was retired/);
 });
 
-test("expired certificates are renewed only from the current folder", async (t) => {
+/** Its certificates expire when its clock is set to the present. */
+async function startInThePast(t) {
   const cluster = new Cluster(t);
   const clock = new Clock(cluster.path("clock"), 900);
   const spawn = cluster.spawn.bind(cluster);
   cluster.spawn = (script) => spawn(`${clock.exports()}\n${script}`);
-  await cluster.start();
+  return { cluster: await cluster.start(), clock };
+}
+
+test("expired certificates are renewed only from the current folder", async (t) => {
+  const { cluster, clock } = await startInThePast(t);
   await addFourthMachine(cluster);
   await cluster.run(`${RETIRE}; cp d/d.example/{ca,etcd-key}.pem .; holdfast init other --host a.example,b.example,c.example`);
   clock.set(0);
   await cluster.assertRefused(rotate("secrets"), /expired/);
   // HOLDFAST_CA still names the nodes' CA, but only the folder's own may have signed an expired certificate.
-  await cluster.assertRefused(rotate("certificates --folder other"), /UnknownIssuer/);
-  await cluster.assertRefused(rotate("certificates --endpoint https://192.0.2.1:7070"), /not valid for name/);
+  await cluster.assertRefused(rotate("certificates --folder other"), /certificate expired/);
+  await cluster.assertRefused(rotate("certificates --endpoint https://192.0.2.1:7070"), /certificate expired/);
   await cluster.assertRefused(rotate("certificates --new-ca --folder outdated"), WAS_RETIRED);
   assert.match(await cluster.run(`holdfast cluster rotate certificates ${DELIVER}`), /rotation is complete/);
   await cluster.run("holdfast cluster status; cmp ca.pem d/d.example/ca.pem; cmp etcd-key.pem d/d.example/etcd-key.pem");
@@ -100,4 +105,26 @@ test("a CA's key that is offline or outdated signs nothing", async (t) => {
   await cluster.run(`mkdir cluster/private_ca; ${rotate("certificates --new-ca")}; holdfast cluster invite d.example`);
   await cluster.assertRefused(`cp vault/* cluster/private_ca; ${rotate("certificates")}`, /a CA that ca\.pem lacks/);
   await cluster.run("holdfast cluster wait --nodes 3 --timeout 2m");
+});
+
+test("a forgotten renewal issues new certificates, also while a machine is dead", async (t) => {
+  const { cluster, clock } = await startInThePast(t);
+  await cluster.kill("c");
+  await cluster.assertRefused("holdfast cluster rotate certificates --deliver false", /is unfinished/);
+  clock.set(0);
+  await cluster.assertRefused(rotate("certificates --timeout 15s"), /is unfinished.*c\.example: a node does not answer/);
+  await cluster.run("holdfast cluster status; holdfast cluster invite c.example --renew; cp cluster/c.example/*.pem c/c.example");
+  cluster.serve("c");
+  assert.match(await cluster.run(rotate("certificates")), /rotation is complete/);
+});
+
+test("a machine that is down at a delivery keeps its certificate from another CA", async (t) => {
+  const cluster = await new Cluster(t).start();
+  await cluster.kill("b");
+  await cluster.run("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=b.example -keyout key.pem -out cert.pem; cp {cert,key}.pem b/b.example");
+  cluster.serve("b");
+  await cluster.run(`holdfast cluster wait --nodes 3 --timeout 2m; ${rotate("certificates --new-ca --step")}`);
+  await cluster.kill("b");
+  await cluster.assertRefused(rotate("certificates --new-ca --timeout 5s"), /b\.example: a node does not answer/);
+  await cluster.run("cmp {.,b/b.example}/cert.pem; cmp {.,b/b.example}/key.pem");
 });

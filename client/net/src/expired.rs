@@ -27,7 +27,7 @@ impl ServerCertVerifier for ExpiryWaiver {
         let verdict = self.usual.verify_server_cert(leaf, intermediates, name, ocsp, now);
         match verdict {
             Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
-                self.for_expired.verify_server_cert(leaf, intermediates, name, ocsp, not_after)
+                self.for_expired.verify_server_cert(leaf, intermediates, name, ocsp, not_after).or(verdict)
             }
             verdict => verdict,
         }

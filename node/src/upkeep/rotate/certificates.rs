@@ -1,5 +1,6 @@
 //! The renewal of the machines' certificates, and the replacement of their CA while both CAs are trusted.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use futures_util::future::LocalBoxFuture;
@@ -20,6 +21,8 @@ const CA: &str = "ca.pem";
 const UNKNOWN_CA: &str = "it uses a CA that this folder lacks: is the folder an outdated copy?";
 /// The phase in which the new CA signs.
 const SWITCH: usize = 1;
+/// Enough for any delivery by hand, and little of a certificate's 825 days.
+const NEW_FOR_S: u64 = 30 * 86_400;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct NewCertificates {
@@ -31,6 +34,9 @@ pub(super) struct NewCertificates {
     /// A standalone node's CA has no key any more.
     can_renew: bool,
     had_expired: bool,
+    /// The machines that presented a certificate from the private CA when they last reported.
+    #[serde(default)]
+    private_hosts: BTreeSet<String>,
 }
 
 /// Loads the unfinished rotation, or begins one. A new CA takes the place of an unfinished renewal.
@@ -44,7 +50,13 @@ pub(super) fn resume(
         ));
     }
     let mut had_expired = match Progress::<NewCertificates>::load(folder)? {
-        Some(progress) if progress.rotation.new_ca.is_some() || !wants_new_ca => return Ok(progress),
+        Some(mut progress) if progress.rotation.new_ca.is_some() || !wants_new_ca => {
+            let has_issued = progress.rotation.new_ca.is_none() || progress.phase >= SWITCH;
+            if has_issued && has_aged(folder)? {
+                progress.repeat();
+            }
+            return Ok(progress);
+        }
         renewal => renewal.is_some_and(|it| it.rotation.had_expired),
     };
     let old = CertificateFacts::read(&folder.path.join(CA))?;
@@ -67,7 +79,17 @@ pub(super) fn resume(
         issuers,
         can_renew,
         had_expired,
+        private_hosts: BTreeSet::new(),
     }))
+}
+
+/// Whether a certificate is too old to pass for renewed, as in a rotation that was forgotten.
+fn has_aged(folder: &ClusterFolder) -> Result<bool, String> {
+    let issued_unix_s_min = (RealAmbient.unix_ms() / 1000).saturating_sub(NEW_FOR_S);
+    let sources = folder.sources()?;
+    let files = sources.iter().flat_map(|source| ["cert.pem", "etcd-cert.pem"].map(|name| source.join(name)));
+    let mut chains = files.filter_map(|file| CertificateFacts::read(&file).ok());
+    Ok(chains.any(|chain| is_private(&chain[0].issuer) && chain[0].issued_unix_s < issued_unix_s_min))
 }
 
 impl NewCertificates {
@@ -129,17 +151,31 @@ impl Rotation for NewCertificates {
                 folder.set_authority(new_ca).and_then(|()| folder.reissue_all(new_ca))
             }
             SWITCH => folder.reissue_all(new_ca),
+            phase if phase > SWITCH && has_aged(folder)? => folder.reissue_all(new_ca),
             _ => Ok(()),
         }
     }
 
     /// A machine's `cert.pem` may have been replaced by a public certificate, which must stay.
-    fn files(&self, node: Option<&NodeDetails>) -> Vec<&'static str> {
+    fn files(&self, host: &str) -> Vec<&'static str> {
         let mut files = vec![CA, "etcd-cert.pem", "etcd-key.pem"];
-        if node.is_none_or(|node| private_of(node).is_some()) {
+        if self.private_hosts.contains(host) {
             files.extend(["cert.pem", "key.pem"]);
         }
         files
+    }
+
+    fn on_report(&mut self, host: &str, node: &NodeDetails) {
+        if private_of(node).is_some() {
+            self.private_hosts.insert(host.to_owned());
+        } else {
+            self.private_hosts.remove(host);
+        }
+    }
+
+    /// A dead machine must not keep the others' certificates expired.
+    fn needs_every_machine(&self) -> bool {
+        self.new_ca.is_some()
     }
 
     fn lag(&self, node: &NodeDetails, source: &Path) -> Result<(), String> {

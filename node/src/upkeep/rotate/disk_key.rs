@@ -83,7 +83,7 @@ impl Rotation for NewDiskKey {
         folder.write_everywhere(DISK_KEY, &if phase == 0 { self.both() } else { self.new.clone() })
     }
 
-    fn files(&self, _: Option<&NodeDetails>) -> Vec<&'static str> {
+    fn files(&self, _: &str) -> Vec<&'static str> {
         vec![DISK_KEY]
     }
 

@@ -7,6 +7,7 @@ mod outdated;
 mod progress;
 mod secrets;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -93,7 +94,15 @@ trait Rotation: serde::Serialize + serde::de::DeserializeOwned {
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String>;
 
     /// The names of the files that a machine needs.
-    fn files(&self, node: Option<&NodeDetails>) -> Vec<&'static str>;
+    fn files(&self, host: &str) -> Vec<&'static str>;
+
+    /// Remembers what [`Self::files`] must know of a machine, which may be down at a later delivery.
+    fn on_report(&mut self, _host: &str, _node: &NodeDetails) {}
+
+    /// Whether a machine that misses this rotation is locked out.
+    fn needs_every_machine(&self) -> bool {
+        true
+    }
 
     /// What a node lacks of the phase whose files are in `source`.
     fn lag(&self, node: &NodeDetails, source: &Path) -> Result<(), String>;
@@ -215,22 +224,37 @@ impl<R: Rotation> Run<'_, R> {
         }
         for host in machines.iter().filter(|host| !rotated.contains(*host)) {
             report(&format!(
-                "{host} is not running in the cluster, so it was left out: copy {} to it before it starts, or retire it.\n",
+                "{host} is not running in the cluster, so it was left out. To join, it needs empty disks and a new copy of {}.\n",
                 self.folder.source_of(host).display()
             ));
         }
         Ok(())
     }
 
-    /// A machine that is down would be locked out, so nothing begins without it.
+    /// Nothing begins from an outdated folder, or without a machine that would be locked out.
     async fn check_start(&mut self) -> Result<(), Failure> {
         let status = self.status().await?;
         super::check_level(&status)?;
         self.progress.retired_before =
             self.check_machines(&status).await.map_err(|why| format!("nothing was changed: {why}"))?;
-        let fits = |node: &NodeStatus, details: &NodeDetails| self.check_keys(node, details);
-        self.until_all("nothing was changed", BEGIN_WITHIN.min(self.options.timeout), fits).await?;
+        let fits = |node: &NodeStatus| {
+            if !node.reachable && !self.progress.rotation.needs_every_machine() {
+                return Ok(());
+            }
+            self.check_keys(node, details_of(node)?)
+        };
+        let status =
+            self.until_all("nothing was changed", BEGIN_WITHIN.min(self.options.timeout), fits).await?;
+        self.on_status(&status);
         Ok(self.folder.set_members(&super::retire::seats(&status))?)
+    }
+
+    fn on_status(&mut self, status: &StatusResponse) {
+        for node in &status.nodes {
+            if let Some(details) = &node.details {
+                self.progress.rotation.on_report(&machine_of(node), details);
+            }
+        }
     }
 
     /// Errors unless this folder has all of the node's keys. A copy can be overtaken between two phases too.
@@ -256,11 +280,11 @@ impl<R: Rotation> Run<'_, R> {
         })
     }
 
-    async fn deliver(&self) -> Result<(), Failure> {
-        let rotation = &self.progress.rotation;
+    async fn deliver(&mut self) -> Result<(), Failure> {
         let status = self.status().await?;
+        self.on_status(&status);
         self.check_machines(&status).await.map_err(|why| format!("nothing was delivered: {why}"))?;
-        let mut lagging = BTreeMap::<_, Option<&NodeDetails>>::new();
+        let mut lagging = BTreeSet::new();
         for node in self.nodes(&status) {
             let host = machine_of(node);
             let details = node.details.as_ref();
@@ -272,13 +296,12 @@ impl<R: Rotation> Run<'_, R> {
             let has_phase =
                 self.progress.is_confirmed && details.is_some_and(|it| self.lag(node, it).is_ok());
             if !has_phase && !self.folder.is_retired(&host) {
-                let known = lagging.entry(host).or_default();
-                *known = known.or(details);
+                lagging.insert(host);
             }
         }
         let mut failures = Vec::new();
-        for (host, details) in lagging {
-            let delivered = self.send(&host, &rotation.files(details));
+        for host in lagging {
+            let delivered = self.send(&host, &self.progress.rotation.files(&host));
             failures.extend(delivered.err().map(|why| format!("{host}: {why}")));
         }
         if failures.is_empty() {
@@ -312,15 +335,19 @@ impl<R: Rotation> Run<'_, R> {
 
     async fn until_reported(&self) -> Result<(), Failure> {
         let verdict = &format!("{UNFINISHED}. Not every node reports this phase");
-        self.until_all(verdict, self.options.timeout, |node, details| self.lag(node, details)).await
+        self.until_all(verdict, self.options.timeout, |node| self.lag(node, details_of(node)?))
+            .await
+            .map(drop)
     }
 
+    /// Returns the status in which every node has passed.
     async fn until_all(
         &self,
         verdict: &str,
         timeout: Duration,
-        check: impl Fn(&NodeStatus, &NodeDetails) -> Result<(), String>,
-    ) -> Result<(), Failure> {
+        check: impl Fn(&NodeStatus) -> Result<(), String>,
+    ) -> Result<StatusResponse, Failure> {
+        let latest = Cell::default();
         let client = self.client()?;
         let look = async |_| {
             let (_, status) = client.wire_status(None).await?;
@@ -328,19 +355,17 @@ impl<R: Rotation> Run<'_, R> {
                 status.nodes.is_empty().then(|| "the node that answers has no layout".to_owned()),
             );
             for node in self.nodes(&status) {
-                let details = node
-                    .details
-                    .as_ref()
-                    .ok_or_else(|| "a node does not answer: start, replace or retire it".to_owned());
                 let fault = match self.folder.is_retired(&machine_of(node)) {
                     true => Some("it is retired, but not drained: retire it again, or take it back with `holdfast cluster invite HOST --renew`".to_owned()),
-                    false => details.and_then(|details| check(node, details)).err(),
+                    false => check(node).err(),
                 };
                 obstacles.extend(fault.map(|why| printable(&format!("{}: {why}", machine_of(node)))));
             }
+            latest.set(status);
             Ok(hindered_by(obstacles))
         };
-        until_passed(verdict, timeout, look).await
+        until_passed(verdict, timeout, look).await?;
+        Ok(latest.into_inner())
     }
 
     async fn ask_before(&self, phase: usize) -> Result<(), Failure> {
@@ -413,4 +438,8 @@ impl<R: Rotation> Run<'_, R> {
         }
         Ok(client)
     }
+}
+
+fn details_of(node: &NodeStatus) -> Result<&NodeDetails, &'static str> {
+    node.details.as_ref().ok_or("a node does not answer: start, replace or retire it")
 }

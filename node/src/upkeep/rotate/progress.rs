@@ -70,6 +70,11 @@ impl<R: Rotation> Progress<R> {
 
     pub(super) fn advance(&mut self) {
         self.phase += 1;
+        self.repeat();
+    }
+
+    /// Has this phase's files written and delivered anew.
+    pub(super) fn repeat(&mut self) {
         self.is_written = false;
         self.is_confirmed = false;
     }

@@ -99,7 +99,7 @@ impl Rotation for NewSecrets {
         folder.write_everywhere(SECRETS, &self.in_phase(phase).text())
     }
 
-    fn files(&self, _: Option<&NodeDetails>) -> Vec<&'static str> {
+    fn files(&self, _: &str) -> Vec<&'static str> {
         vec![SECRETS]
     }
 
