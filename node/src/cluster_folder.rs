@@ -21,10 +21,10 @@ use crate::secrets_file::SECRETS;
 pub(crate) const PRIVATE: &str = "private_ca";
 /// It holds unfinished rotations, and the replaced keys, which old backups need. No host has this name either.
 pub(crate) const OLD_KEYS: &str = "key_rotation";
-/// An empty file in the folder of a retired machine, which rotations then leave out.
+/// In the folder of a retired machine, which rotations then leave out. It holds the retirement's id.
 const RETIRED: &str = "retired";
-/// In the private folder: the ids of the retirements that this folder knows of, one a line.
-const RETIREMENTS: &str = "retirements";
+/// In the private folder: the ids of the retirements that the operator has taken back, one a line.
+const READMITTED: &str = "readmitted";
 /// Not etcd's usual ports, which the service of its package may hold.
 const ETCD_PORT: u16 = 7068;
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -121,26 +121,26 @@ impl ClusterFolder {
         self.has_machine(host) && self.path.join(host).join(RETIRED).exists()
     }
 
-    pub(crate) fn mark_retired(&self, host: &str) -> Result<(), String> {
-        self.write(&format!("{host}/{RETIRED}"), "")
+    pub(crate) fn mark_retired(&self, host: &str, id: &str) -> Result<(), String> {
+        self.write(&format!("{host}/{RETIRED}"), id)
     }
 
-    pub(crate) fn add_retirement(&self, id: &str) -> Result<(), String> {
-        let mut ids = self.retirements()?;
+    /// Takes the retirement with this id back.
+    pub(crate) fn readmit(&self, id: &str) -> Result<(), String> {
+        let mut ids = self.readmitted()?;
         ids.insert(id.to_owned());
-        self.write(&format!("{PRIVATE}/{RETIREMENTS}"), &(Vec::from_iter(ids).join("\n") + "\n"))
+        self.write(&format!("{PRIVATE}/{READMITTED}"), &(Vec::from_iter(ids).join("\n") + "\n"))
     }
 
-    /// The ids of the retirements that this folder knows of.
-    pub(crate) fn retirements(&self) -> Result<BTreeSet<String>, String> {
-        let ids = self.read_if_present(&format!("{PRIVATE}/{RETIREMENTS}"))?.unwrap_or_default();
+    /// The ids of the retirements that were taken back. A lost file therefore readmits no machine.
+    pub(crate) fn readmitted(&self) -> Result<BTreeSet<String>, String> {
+        let ids = self.read_if_present(&format!("{PRIVATE}/{READMITTED}"))?.unwrap_or_default();
         Ok(ids.split_whitespace().map(str::to_owned).collect())
     }
 
     pub(crate) fn unmark_retired(&self, host: &str) -> Result<(), String> {
-        if !self.is_retired(host) {
-            return Ok(());
-        }
+        let Some(id) = self.read_if_present(&format!("{host}/{RETIRED}"))? else { return Ok(()) };
+        self.readmit(id.trim())?;
         fs::remove_file(self.path.join(host).join(RETIRED))
             .map_err(|error| format!("cannot remove {host}/{RETIRED}: {error}"))
     }

@@ -76,7 +76,11 @@ impl Invite {
                 );
             }
             (true, true) => {
+                let was_retired = folder.is_retired(host);
                 renew(&folder, host)?;
+                if was_retired {
+                    println!("{host} is no longer retired: rotations give it the new keys again.");
+                }
                 println!(
                     "Renewed {shown}. A new machine starts from a copy of it. A running one needs only its *.pem, and no restart."
                 );

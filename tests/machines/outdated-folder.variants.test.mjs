@@ -31,7 +31,11 @@ test("a retirement outlives etcd, and a second one outdates the copies in betwee
   await cluster.run("holdfast cluster wait --nodes 4 --timeout 2m");
   await cluster.assertRefused(rotate("secrets --folder outdated"), WAS_RETIRED);
 
-  await cluster.run("holdfast cluster invite d.example --renew; cp -r cluster taken-back");
+  for (const loss of ["rm tidied/d.example/retired", "rm -r tidied/d.example; holdfast cluster invite d.example --folder tidied"]) {
+    await cluster.assertRefused(`rm -rf tidied; cp -r cluster tidied; ${loss}; ${rotate("secrets --folder tidied")}`, WAS_RETIRED);
+  }
+
+  await cluster.run(`holdfast cluster invite d.example --renew; ${rotate("certificates")}; cp -r cluster taken-back`);
   await cluster.run(`holdfast cluster drain d.example; ${RETIRE}; holdfast cluster undrain d.example`);
   await cluster.assertRefused(rotate("secrets --folder taken-back"), WAS_RETIRED);
   await cluster.run("holdfast cluster invite d.example --renew; holdfast cluster drain d.example");

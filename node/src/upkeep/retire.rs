@@ -149,9 +149,7 @@ impl Retire {
         let announced = client.announce(ChangeLayoutRequest { retirement, ..Default::default() }).await;
         announced.map_err(|error| Failure::from(error).with(NOT_RECORDED))?;
         if let Some(folder) = folder {
-            // A folder with the id alone would have taken the machine back.
-            folder.mark_retired(&self.machine)?;
-            folder.add_retirement(id)?;
+            folder.mark_retired(&self.machine, id)?;
         }
         Ok(())
     }

@@ -35,7 +35,7 @@ pub(crate) struct Rotate {
     /// With `secrets`, at a second site: take the new data key from the unfinished rotation in the first site's folder
     #[arg(long, value_name = "FOLDER")]
     data_key_of: Option<PathBuf>,
-    /// Give the new keys to this machine, which you have taken back since it was retired without this folder
+    /// Give the new keys to this machine again, although one of its name was retired
     #[arg(long, value_name = "MACHINE", value_parser = crate::init::host)]
     readmit: Vec<String>,
     /// Do not ask before old credentials stop working

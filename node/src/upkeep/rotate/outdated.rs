@@ -45,12 +45,12 @@ pub(super) fn check_retirements(
     folder: &ClusterFolder,
     recorded: &BTreeMap<String, String>,
 ) -> Result<(), String> {
-    let known = folder.retirements()?;
-    let mut missed = recorded.iter().filter(|(_, id)| !known.contains(*id));
+    let readmitted = folder.readmitted()?;
+    let mut missed = recorded.iter().filter(|(_, id)| !readmitted.contains(*id));
     match missed.find(|(host, _)| folder.has_machine(host) && !folder.is_retired(host)) {
         None => Ok(()),
         Some((host, _)) => Err(format!(
-            "{host} was retired, but not with this folder. Unless the folder is an outdated copy, run `holdfast cluster \
+            "{host} was retired, but this folder has no mark of that. Unless the folder is an outdated copy, run `holdfast cluster \
              retire {host}` again beside it. If you have taken that machine back on purpose, add --readmit {host}"
         )),
     }
@@ -69,7 +69,7 @@ pub(super) fn readmit(
             "--readmit needs the machine's folder: take {host} back with `holdfast cluster invite` first"
         ));
     }
-    folder.add_retirement(id)
+    folder.readmit(id)
 }
 
 /// Errors if a node has keys that the folder lacks, of another kind than `R` is about to replace.
