@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use node_env::Ambient as _;
 use node_env::real::RealAmbient;
+use node_tls::CertificateFacts;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 
@@ -77,6 +78,11 @@ impl Authority {
 /// Whether a certificate's issuer is a CA from `holdfast init`.
 pub(crate) fn is_private(issuer: &str) -> bool {
     issuer.starts_with(PRIVATE_CA)
+}
+
+/// Whether `key_pem` is the private key of this certificate, which is from `holdfast init`.
+pub(crate) fn is_key_of(certificate: &CertificateFacts, key_pem: &str) -> bool {
+    KeyPair::from_pem(key_pem).is_ok_and(|key| key.public_key_raw() == certificate.public_key)
 }
 
 fn dated(mut params: CertificateParams, name: &str, days: u32) -> CertificateParams {

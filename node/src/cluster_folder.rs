@@ -12,7 +12,7 @@ use node_env::real::{RealAmbient, create_dir_durably};
 use node_machine::replace_file;
 use node_tls::CertificateFacts;
 
-use crate::authority::{Authority, is_private};
+use crate::authority::{Authority, is_key_of, is_private};
 use crate::config::Secrets;
 use crate::init::{DISK_KEY, host};
 use crate::secrets_file::SECRETS;
@@ -84,6 +84,27 @@ impl ClusterFolder {
         Ok(())
     }
 
+    /// Errors if a machine's file is damaged, and so must not replace the one on that machine.
+    pub(crate) fn check_file(&self, host: &str, name: &str) -> Result<(), String> {
+        let file = self.source_of(host).join(name);
+        let Some(text) = read_if_present(&file)? else { return Ok(()) };
+        let is_intact = if let Some(prefix) = name.strip_suffix("key.pem") {
+            let chain = CertificateFacts::read(&file.with_file_name(format!("{prefix}cert.pem")))?;
+            !is_private(&chain[0].issuer) || is_key_of(&chain[0], &text)
+        } else if name.ends_with("cert.pem") {
+            CertificateFacts::read(&file).is_ok()
+        } else {
+            text.split_whitespace().eq(self.read(name)?.split_whitespace())
+        };
+        if is_intact {
+            return Ok(());
+        }
+        Err(format!(
+            "{} is damaged or outdated: `holdfast cluster invite {host} --renew` writes it again",
+            file.display()
+        ))
+    }
+
     /// Writes a file that all machines share.
     pub(crate) fn write_everywhere(&self, name: &str, text: &str) -> Result<(), String> {
         self.sources()?.iter().try_for_each(|source| write(&source.join(name), text))
@@ -152,10 +173,14 @@ impl ClusterFolder {
     /// Errors for a CA that `ca.pem` lacks, whose certificates would lock everybody out.
     pub(crate) fn authority(&self) -> Result<Authority, String> {
         let name = self.read(&format!("{PRIVATE}/name"))?.trim().to_owned();
-        if CertificateFacts::read(&self.path.join("ca.pem"))?.iter().all(|ca| ca.issuer != name) {
-            return Err(format!("{PRIVATE}/ holds a CA that ca.pem lacks: one of them is an outdated copy"));
+        let key_pem = self.read(&format!("{PRIVATE}/key.pem"))?;
+        let trusted = CertificateFacts::read(&self.path.join("ca.pem"))?;
+        if !trusted.iter().any(|ca| ca.issuer == name && is_key_of(ca, &key_pem)) {
+            return Err(format!(
+                "{PRIVATE}/name and {PRIVATE}/key.pem are not those of a CA in ca.pem: one of the three is damaged or an outdated copy"
+            ));
         }
-        Ok(Authority { name, key_pem: self.read(&format!("{PRIVATE}/key.pem"))? })
+        Ok(Authority { name, key_pem })
     }
 
     pub(crate) fn set_authority(&self, Authority { name, key_pem }: &Authority) -> Result<(), String> {

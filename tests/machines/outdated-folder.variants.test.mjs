@@ -94,6 +94,11 @@ test("a key file that cannot be read is named, and only a missing disk key passe
       await cluster.assertRefused(`holdfast ${command} damaged`, /damaged\/disk\.key/);
     }
   }
+  for (const [name, kind] of [["disk.key", "disk-key"], ["etcd-key.pem", "certificates"]]) {
+    await cluster.assertRefused(`holdfast cluster rotate ${kind} --deliver false`, /is unfinished/);
+    await cluster.assertRefused(`: > cluster/c.example/${name}; ${rotate(kind)}`, new RegExp(`nothing was delivered: cluster/c.example/${name}`));
+    await cluster.run(`test -s c/c.example/${name}; holdfast cluster invite c.example --renew; ${rotate(kind)}`);
+  }
   assert.match(await cluster.run(`rm cluster/b.example/disk.key; ${rotate("secrets")}`), /rotation is complete/);
 });
 
@@ -107,7 +112,7 @@ test("a CA's key that is offline or outdated signs nothing", async (t) => {
   const cluster = await new Cluster(t).start();
   await cluster.assertRefused(`mv cluster/private_ca vault; ${rotate("certificates --new-ca")}`, /lacks private_ca\/.*create it empty/);
   await cluster.run(`mkdir cluster/private_ca; ${rotate("certificates --new-ca")}; holdfast cluster invite d.example`);
-  await cluster.assertRefused(`cp vault/* cluster/private_ca; ${rotate("certificates")}`, /a CA that ca\.pem lacks/);
+  await cluster.assertRefused(`cp vault/key.pem cluster/private_ca; ${rotate("certificates")}`, /not those of a CA in ca\.pem/);
   await cluster.run("holdfast cluster wait --nodes 3 --timeout 2m");
 });
 

@@ -27,6 +27,8 @@ pub struct CertificateFacts {
     pub issuer: String,
     /// The DNS names and addresses that it covers.
     pub names: Vec<String>,
+    /// Its raw public key.
+    pub public_key: Vec<u8>,
 }
 
 impl CertificateFacts {
@@ -47,6 +49,7 @@ impl CertificateFacts {
             issued_unix_s: certificate.validity().not_before.timestamp().max(0).cast_unsigned(),
             expires_unix_s: certificate.validity().not_after.timestamp().max(0).cast_unsigned(),
             issuer: issuer.unwrap_or_default().to_owned(),
+            public_key: certificate.public_key().subject_public_key.data.to_vec(),
             names: names.iter().flat_map(|it| &it.value.general_names).filter_map(name_text).collect(),
         })
     }

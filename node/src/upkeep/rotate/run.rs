@@ -168,6 +168,11 @@ impl<R: Rotation> Run<'_, R> {
             let has_phase =
                 self.progress.is_confirmed && details.is_some_and(|it| self.lag(node, it).is_ok());
             if !has_phase && !self.folder.is_retired(&host) {
+                for name in self.progress.rotation.files(&host) {
+                    self.folder
+                        .check_file(&host, name)
+                        .map_err(|why| printable(&format!("nothing was delivered: {why}")))?;
+                }
                 lagging.insert(host);
             }
         }
