@@ -137,3 +137,18 @@ test("a machine that is down at a delivery keeps its certificate from another CA
   await cluster.assertRefused(rotate("certificates --new-ca --timeout 5s"), /b\.example: a node does not answer/);
   await cluster.run("cmp {.,b/b.example}/cert.pem; cmp {.,b/b.example}/key.pem");
 });
+
+test("a forgotten change of the CA renews expired certificates while a machine is dead", async (t) => {
+  const { cluster, clock } = await startInThePast(t);
+  await cluster.run(rotate("certificates --new-ca --step"));
+  await cluster.kill("c");
+  clock.set(0);
+  await cluster.assertRefused(rotate("certificates --timeout 15s"), /is unfinished.*c\.example: a node does not answer/);
+  await cluster.run("holdfast cluster status");
+});
+
+test("a new CA replaces a lost one after the certificates have expired", async (t) => {
+  const { cluster, clock } = await startInThePast(t);
+  clock.set(0);
+  assert.match(await cluster.run(`rm cluster/private_ca/*; ${rotate("certificates --new-ca")}; holdfast cluster status`), /rotation is complete/);
+});

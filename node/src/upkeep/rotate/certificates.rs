@@ -49,15 +49,18 @@ pub(super) fn resume(
             "this folder lacks {PRIVATE}/, which has the CA's key: put it back. If it is lost, create it empty, and use --new-ca"
         ));
     }
-    let mut had_expired = match Progress::<NewCertificates>::load(folder)? {
+    let had_expired = match Progress::<NewCertificates>::load(folder)? {
         Some(mut progress) if progress.rotation.new_ca.is_some() || !wants_new_ca => {
             let has_issued = progress.rotation.new_ca.is_none() || progress.phase >= SWITCH;
             if has_issued && has_aged(folder)? {
                 progress.repeat();
+            } else if !progress.rotation.had_expired && has_expired(folder)? {
+                progress.rotation.had_expired = true;
+                progress.repeat();
             }
             return Ok(progress);
         }
-        renewal => renewal.is_some_and(|it| it.rotation.had_expired),
+        renewal => renewal.is_some_and(|it| it.rotation.had_expired) || has_expired(folder)?,
     };
     let old = CertificateFacts::read(&folder.path.join(CA))?;
     let can_renew = folder.has_authority();
@@ -65,10 +68,6 @@ pub(super) fn resume(
         return Err(
             "a standalone node's CA cannot sign again, because its key was not kept: add --new-ca".to_owned()
         );
-    }
-    for source in folder.sources()? {
-        let chain = CertificateFacts::read(&source.join("cert.pem"));
-        had_expired |= chain.is_ok_and(|chain| chain[0].expires_unix_s <= RealAmbient.unix_ms() / 1000);
     }
     let new_ca = wants_new_ca.then(Authority::new).transpose()?;
     let issuers =
@@ -81,6 +80,13 @@ pub(super) fn resume(
         had_expired,
         private_hosts: BTreeSet::new(),
     }))
+}
+
+fn has_expired(folder: &ClusterFolder) -> Result<bool, String> {
+    let sources = folder.sources()?;
+    let mut chains =
+        sources.iter().filter_map(|source| CertificateFacts::read(&source.join("cert.pem")).ok());
+    Ok(chains.any(|chain| chain[0].expires_unix_s <= RealAmbient.unix_ms() / 1000))
 }
 
 /// Whether a certificate is too old to pass for renewed, as in a rotation that was forgotten.
@@ -145,7 +151,11 @@ impl Rotation for NewCertificates {
         folder.write_everywhere(CA, &[new_pem, old_pem].concat())?;
         match phase {
             // Clients are locked out, and no machine can restart, until the certificates are valid again.
-            0 if self.had_expired && self.can_renew => folder.reissue_all(&folder.authority()?),
+            0 if self.had_expired && self.can_renew => match folder.authority() {
+                Ok(old_ca) => folder.reissue_all(&old_ca),
+                // The old CA's key is lost, so they stay expired until the next phase.
+                Err(_) => Ok(()),
+            },
             0 if self.had_expired => folder.reissue_all(new_ca),
             SWITCH if self.can_renew => {
                 folder.set_authority(new_ca).and_then(|()| folder.reissue_all(new_ca))

@@ -16,6 +16,9 @@ pub(super) struct Progress<R> {
     pub(super) phase: usize,
     /// The folder has this phase's files.
     is_written: bool,
+    /// Some phase was written, so its files may have been delivered.
+    #[serde(default)]
+    has_begun: bool,
     /// Every node has reported this phase.
     pub(super) is_confirmed: bool,
     /// When the new keys were drawn. They withdraw nothing that leaked later.
@@ -31,6 +34,7 @@ impl<R: Rotation> Progress<R> {
         Self {
             phase: 0,
             is_written: false,
+            has_begun: false,
             is_confirmed: false,
             began_unix_ms: RealAmbient.unix_ms(),
             retired_before: BTreeMap::new(),
@@ -49,7 +53,7 @@ impl<R: Rotation> Progress<R> {
     }
 
     pub(super) fn is_new(&self) -> bool {
-        self.phase == 0 && !self.is_written
+        !self.has_begun
     }
 
     /// Writes this phase's files, once: the operator may be copying them by hand.
@@ -60,6 +64,7 @@ impl<R: Rotation> Progress<R> {
         self.save(folder)?;
         self.rotation.write(self.phase, folder)?;
         self.is_written = true;
+        self.has_begun = true;
         self.save(folder)
     }
 
