@@ -60,16 +60,9 @@ impl Invite {
             }
             (true, false) => return Err(format!("there is no folder {shown}: leave out --renew")),
             (false, false) => {
-                let usual = folder.read_if_present(&format!("{PRIVATE}/{DATA_DIRS}"))?.unwrap_or_default();
-                let usual = usual.lines().filter(|line| !line.trim().is_empty()).map(data_dir);
-                let usual = usual
-                    .collect::<Result<Vec<_>, _>>()
-                    .map_err(|why| format!("{PRIVATE}/{DATA_DIRS}: {why}"))?;
-                write_machine(
-                    &folder,
-                    host,
-                    if self.data_dirs.is_empty() { &usual } else { &self.data_dirs },
-                )?;
+                let data_dirs =
+                    if self.data_dirs.is_empty() { &usual_data_dirs(&folder)? } else { &self.data_dirs };
+                write_machine(&folder, host, data_dirs)?;
                 println!(
                     "Wrote {shown}. Copy it to that machine, and run there:\n  {} serve --config {host}/node.toml",
                     program_name()
@@ -146,10 +139,44 @@ fn write_machine(folder: &ClusterFolder, host: &str, data_dirs: &[String]) -> Re
     let mut settings = settings(host, &folder.members()?, data_dirs);
     if files.iter().any(|(name, ..)| *name == DISK_KEY) {
         settings += &format!("\nencryption-key-file = \"{DISK_KEY}\"\n");
+    } else if let Some(setting) = encryption_setting(folder)? {
+        eprintln!(
+            "warning: this folder has no {DISK_KEY}, but its machines encrypt. {host} starts only once it has a key for: {setting}"
+        );
+        settings += &format!("\n{setting}\n");
     }
     files.extend(folder.authority()?.for_machine(host)?);
     files.push(("node.toml", 0o644, settings));
     write_new(&folder.path.join(host), &files)
+}
+
+/// The line by which another machine finds its disk key, which may be kept outside this folder.
+fn encryption_setting(folder: &ClusterFolder) -> Result<Option<String>, String> {
+    for host in folder.machines()? {
+        let name = format!("{host}/node.toml");
+        let settings = folder
+            .read(&name)?
+            .parse::<toml::Table>()
+            .map_err(|error| format!("{name}: {}", error.message()))?;
+        let mut keys = ["encryption-key-file", "encryption-key-command"].into_iter();
+        if let Some((key, value)) = keys.find_map(|key| settings.get_key_value(key)) {
+            return Ok(Some(format!("{key} = {value}")));
+        }
+    }
+    Ok(None)
+}
+
+/// The `--data-dirs` of `holdfast init`.
+fn usual_data_dirs(folder: &ClusterFolder) -> Result<Vec<String>, String> {
+    let name = format!("{PRIVATE}/{DATA_DIRS}");
+    let Some(text) = folder.read_if_present(&name)? else { return Ok(Vec::new()) };
+    if text.trim().is_empty() {
+        return Err(format!(
+            "{name} is empty: give --data-dirs, or list the disks' folders there, one a line"
+        ));
+    }
+    let lines = text.lines().filter(|line| !line.trim().is_empty());
+    lines.map(|line| data_dir(line).map_err(|why| format!("{name}: {why}"))).collect()
 }
 
 /// A differing file may hold the only copy of a key, so it is kept.

@@ -152,3 +152,10 @@ test("a new CA replaces a lost one after the certificates have expired", async (
   clock.set(0);
   assert.match(await cluster.run(`rm cluster/private_ca/*; ${rotate("certificates --new-ca")}; holdfast cluster status`), /rotation is complete/);
 });
+
+test("a missing file makes no machine store its data in plain text, or on the wrong disk", async (t) => {
+  const cluster = new Cluster(t);
+  await cluster.run("holdfast init cluster --host a.example,b.example,c.example --encrypt; mv cluster/disk.key .; holdfast cluster invite d.example");
+  await cluster.assertRefused("exec nsenter --net=/run/netns/d holdfast serve --config cluster/d.example/node.toml", /disk\.key/);
+  await cluster.assertRefused(": > cluster/private_ca/data-dirs; holdfast cluster invite e.example", /data-dirs is empty/);
+});

@@ -13,7 +13,8 @@ const BACKUP_AGE_MS_MAX: u64 = 2 * DAY_MS;
 const SETTINGS_PERCENT_MAX: u64 = 80;
 
 pub(super) fn findings(status: &StatusResponse) -> impl Iterator<Item = Finding> {
-    let single = [partitions, registry, paused, versions, secrets, disk_keys, backup, settings, access];
+    let single =
+        [partitions, registry, paused, versions, secrets, disk_keys, unencrypted, backup, settings, access];
     single.into_iter().filter_map(|check| check(status)).chain(losses(status)).chain(etcd(status))
 }
 
@@ -219,6 +220,20 @@ fn disk_keys(status: &StatusResponse) -> Option<Finding> {
             "rotation",
             format!("the disk key of {} is not the one that the other machines share", Vec::from_iter(others).join(" and ")),
             "if it is from an outdated copy of cluster/, add the current key there: see \"Rotate the disk key by hand\" in docs/rotation.md",
+        )
+    })
+}
+
+/// One plain replica exposes the objects that the others encrypt.
+fn unencrypted(status: &StatusResponse) -> Option<Finding> {
+    let nodes = status.nodes.iter().filter(|node| node.reachable && !is_retired(node));
+    let (encrypted, plain): (Vec<_>, Vec<_>) = nodes.partition(|node| node.encrypted);
+    let hosts = Vec::from_iter(BTreeSet::from_iter(plain.into_iter().map(super::machine_of)));
+    (!encrypted.is_empty() && !hosts.is_empty()).then(|| {
+        Finding::warning(
+            "unencrypted",
+            format!("data is not encrypted on {}, unlike on the other nodes", hosts.join(" and ")),
+            "see \"Encrypt an existing cluster\" in docs/encryption.md",
         )
     })
 }

@@ -14,7 +14,7 @@ use node_cluster::host_of;
 
 const DAY_MS: u64 = 86_400_000;
 /// The status shows these kinds in its other fields, so `warnings` does not repeat them.
-const SHOWN_ELSEWHERE: [&str; 10] = [
+const SHOWN_ELSEWHERE: [&str; 11] = [
     "unavailable",
     "degraded",
     "node-down",
@@ -24,6 +24,7 @@ const SHOWN_ELSEWHERE: [&str; 10] = [
     "scrub",
     "backup",
     "open-access",
+    "unencrypted",
     "unknown",
 ];
 

@@ -57,6 +57,8 @@ fn each_fault_has_one_finding() {
     assert_eq!(found(|it| it.risks[0].partitions = 1), "warning loss");
     assert_eq!(found(|it| it.risks[0].domains = 1), "warning loss");
     assert_eq!(found(|it| it.registry_connected = false), "critical etcd");
+    assert_eq!(found(|it| it.nodes[1].encrypted = true), "warning unencrypted");
+    assert_eq!(found(|it| it.nodes.iter_mut().for_each(|node| node.encrypted = true)), "");
     assert_eq!(found(|it| it.paused = true), "warning paused");
     assert_eq!(found(|it| it.unix_ms += 2 * DAY_MS), "warning backup");
     assert_eq!(found(|it| it.backups_unix_ms.clear()), "warning backup");
