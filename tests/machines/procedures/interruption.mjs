@@ -7,7 +7,7 @@ import { askAtBadMoment } from "./stopping.mjs";
 
 /**
  * Runs `holdfast WORDS`. The step's interruption comes once `isUnderWay` accepts the command's output. With `asksToStop`,
- * `ok-to-stop` is asked in the state that a killed command leaves.
+ * `ok-to-stop` is asked in the state that the interruption leaves.
  */
 export async function runInterrupted(fleet, { dice, interruption }, { words, isUnderWay, asksToStop = true }) {
   if (interruption !== "nothing") {
@@ -19,7 +19,7 @@ export async function runInterrupted(fleet, { dice, interruption }, { words, isU
       await program.exited;
       if (asksToStop) await askAtBadMoment(fleet, dice.pick(fleet.running), dice);
     } else {
-      await crashAndRestart(fleet, dice);
+      await crashAndRestart(fleet, dice, { asksToStop });
     }
     const status = await within(180_000, words, program.exited);
     fleet.note(`  the interrupted command ended with ${status} ${program.stderr.trim()}`);
@@ -34,9 +34,9 @@ export async function crashIfDrawn(fleet, { dice, interruption }) {
 }
 
 /** Nobody has allowed this stop, so requests may fail meanwhile. */
-async function crashAndRestart(fleet, dice) {
+async function crashAndRestart(fleet, dice, { asksToStop = true } = {}) {
   const machine = dice.pick(fleet.running);
   await fleet.stop(machine, dice.pick(["crash", "power cut"]));
-  await askAtBadMoment(fleet, dice.pick(fleet.running), dice);
+  if (asksToStop) await askAtBadMoment(fleet, dice.pick(fleet.running), dice);
   await fleet.start(machine);
 }
