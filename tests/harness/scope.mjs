@@ -1,13 +1,14 @@
 // Owns the temporary folder, processes and servers of one test, and releases them however the test ends.
 
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 /** A developer's own settings must not point the programs under test at another cluster. */
 const environment = () => Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(HOLDFAST|ETCD)_/.test(name)));
 const LOG_LINES_SHOWN = 8;
+const STOP_TIMEOUT_MS = 30_000;
 
 const open = new Set();
 const logsOnFailure = [];
@@ -16,6 +17,15 @@ process.on("exit", (code) => {
   for (const scope of open) scope.abandon();
 });
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(1));
+
+/** SIGSTOP acts only once the thread that receives it is scheduled. Until then, the other threads still answer requests. */
+function blockUntilStopped(pid) {
+  const deadline = Date.now() + STOP_TIMEOUT_MS;
+  while (!/^State:\s+[TtZ]/m.test(readFileSync(`/proc/${pid}/status`, "utf8"))) {
+    if (Date.now() > deadline) throw new Error(`process ${pid} does not stop`);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
+  }
+}
 
 export class Scope {
   folder = mkdtempSync(join(tmpdir(), "holdfast-"));
@@ -41,7 +51,11 @@ export class Scope {
   spawn(name, command, args, variables = {}) {
     if (!open.has(this)) throw new Error(`cannot start ${name}: the test has ended`);
     const child = spawn(command, args, { cwd: this.folder, env: { ...environment(), ...variables }, stdio: ["ignore", "pipe", "pipe"] });
-    const kill = (signal) => child.kill(signal);
+    const kill = (signal) => {
+      const isSent = child.kill(signal);
+      if (isSent && signal === "SIGSTOP" && process.platform === "linux") blockUntilStopped(child.pid);
+      return isSent;
+    };
     const program = { name, pid: child.pid, stdout: "", stderr: "", status: undefined, kill };
     for (const stream of ["stdout", "stderr"]) {
       child[stream].setEncoding("utf8").on("data", (text) => {
