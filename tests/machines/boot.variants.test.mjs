@@ -36,7 +36,7 @@ test("a start waits for DNS and the clock, and the first expiry is reported in t
   await cluster.run(`rm bin/etcd; holdfast cluster rotate certificates ${DELIVER}`);
   await until("the expiry has moved", async () => (await daysLeft()) > 800);
 
-  // Only the nodes' own expiry lets files be delivered unchecked, and only with --yes.
+  // An expired certificate in the folder lets no file be delivered unchecked.
   await cluster.run(redate("cluster", "-3d", 1));
   await cluster.assertRefused("holdfast cluster rotate certificates --yes --endpoint https://a.example:1 --deliver 'touch delivered'", /refused|connect/);
   await cluster.run("test ! -e delivered");
