@@ -32,6 +32,8 @@ test("three nodes per site fail over and back, and lose only listed writes from 
   await Promise.all([first.stop(), ...a.map((node) => node.stop("SIGKILL"))]);
   service.kill("SIGCONT");
 
+  // The scrape can overtake the news of the closed connections. A mirror that has noticed an outage reports at least 3 s.
+  await service.until("the mirror has noticed the outage", async () => performance.now() - (await horizonOf(service)) >= 3000);
   const horizonMs = await horizonOf(service);
   await service.stop();
   const [lastPass, promote] = steps("Fail over", "sh", "sh", "text");
