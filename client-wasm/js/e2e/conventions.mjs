@@ -1,6 +1,20 @@
 // Checks of conditions, HTTP conventions and the values that applications pass. They run like those of checks.mjs.
 
 export const conventions = {
+  "the readers of a large body reject with the reason of an abort or close": async ({ endpoints, run }) => {
+    const store = new holdfast.Store({ bucket: "e2e", endpoints });
+    const { key } = await store.put(`${run}/large`, new Uint8Array((1 << 20) + 1), { contentType: "application/x-www-form-urlencoded" });
+    for (const reader of ["arrayBuffer", "blob", "bytes", "formData", "json", "text"]) {
+      const stop = new AbortController();
+      const aborted = await store.get(key, { signal: stop.signal, onProgress: ({ loaded }) => loaded > 0 && stop.abort("stopped") });
+      same(await Promise.all([aborted.clone(), aborted].map((each) => each[reader]().catch(String))), ["stopped", "stopped"], `${reader} and abort`);
+      const view = store.withToken(null);
+      const closed = await view.get(key, { onProgress: ({ loaded }) => loaded > 0 && view.close() });
+      same(await closed[reader]().catch(({ code }) => code), "closed", `${reader} and close`);
+    }
+    same(await (await store.get(key)).json().catch(({ name }) => name), "SyntaxError", "a reader's own error");
+  },
+
   "ifMatch takes null and ETags in every verb": async ({ endpoints, run }) => {
     const store = new holdfast.Store({ bucket: "e2e", endpoints });
     const source = async () => (await store.put(`${run}/source`, "new")).key;

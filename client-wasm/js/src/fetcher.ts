@@ -8,7 +8,7 @@ import { type Core, Method, parse } from "./core-host.js";
 import { inlineProgress } from "./download-progress.js";
 import { objectUrl } from "./endpoints.js";
 import type { BatchSizes, VersionSelector } from "./get.js";
-import { streamOf } from "./large-get.js";
+import { largeResponse } from "./large-get.js";
 import type { Limits } from "./limits.js";
 import { infoOf, readGetMany, readWhole, type WireGot } from "./messages.js";
 import type { Operation } from "./operation.js";
@@ -121,19 +121,21 @@ export class Fetcher {
       "last-modified": info.modified.toUTCString(),
       "accept-ranges": "bytes",
     });
-    let body: BodyInit | null = null;
-    if (!got.notModified) {
+    let response: Response;
+    if (got.notModified) {
+      response = new Response(null, { status: 304, headers });
+    } else {
       const { start, end } = this.#wanted(range, info.size);
       onProgress?.({ loaded: got.upload === "" ? end - start : 0, total: end - start });
       headers.set("content-length", String(end - start));
       if (range !== "") {
         headers.set("content-range", `bytes ${start}-${end - 1}/${info.size}`);
       }
-      body = got.upload === ""
-        ? message.subarray(got.bodyAt + start, got.bodyAt + end)
-        : streamOf({ client, bucket, key, got, url, limits, buffers, onProgress, selector: version?.chunk }, start, end);
+      const init = { status: range === "" ? 200 : 206, headers };
+      response = got.upload === ""
+        ? new Response(message.subarray(got.bodyAt + start, got.bodyAt + end), init)
+        : largeResponse({ client, bucket, key, got, url, limits, buffers, onProgress, selector: version?.chunk }, start, end, init);
     }
-    const response = new Response(body, { status: got.notModified ? 304 : range === "" ? 200 : 206, headers });
     // Plain HTTP serves no old version.
     return Object.defineProperties(response, { info: { value: info }, url: { value: version ? "" : objectUrl(url, bucket, key) } }) as ObjectResponse;
   }

@@ -1,5 +1,6 @@
 /** The bytes of objects of more than 1 MiB: a stream of chunks, each compared with the object's hash before it is handed over. */
 
+import { withBodyErrors } from "./body-errors.js";
 import type { Buffers } from "./buffers.js";
 import type { Client } from "./client.js";
 import { type Core, parse } from "./core-host.js";
@@ -36,51 +37,58 @@ export interface LargeBody {
   readonly selector?: Uint8Array | undefined;
 }
 
-/** The bytes from `start` up to, but not with, `end`. May error when the object is replaced meanwhile. */
-export function streamOf(body: LargeBody, start: number, end: number): ReadableStream<Uint8Array<ArrayBuffer>> {
+/** A Response with the bytes from `start` up to, but not with, `end`. Its body may fail when the object is replaced meanwhile. */
+export function largeResponse(body: LargeBody, start: number, end: number, init: ResponseInit): Response {
   const stop = new AbortController();
+  const pull = pullerOf(body, start, end, stop.signal);
+  const stream = new ReadableStream<Uint8Array<ArrayBuffer>>({
+    pull: (controller) => pull(controller).catch((error: unknown) => {
+      // Nobody reads the chunks after one that failed.
+      stop.abort(error);
+      throw error;
+    }),
+    cancel: (reason) => stop.abort(reason),
+  }, { highWaterMark: 0 });
+  return withBodyErrors(new Response(stream, init), stop.signal);
+}
+
+/** The stream's `pull`, which enqueues one chunk and reads ahead. */
+function pullerOf(body: LargeBody, start: number, end: number, stop: AbortSignal) {
   const ahead: Promise<Uint8Array<ArrayBuffer>>[] = [];
   const renewDuring = renewer(body);
   let loaded = 0;
   let next = Math.floor(start / PIECE_BYTES);
-  return new ReadableStream({
-    async pull(controller) {
-      throwIfEnded(body.limits);
-      while (ahead.length < AHEAD && next * PIECE_BYTES < end) {
-        const index = next;
-        const from = index * PIECE_BYTES;
-        const wanted = Math.min(end, from + PIECE_BYTES) - Math.max(start, from);
-        let counted = 0;
-        // A chunk travels whole, and may do so again.
-        const onShare = (share: number): void => {
-          const more = Math.floor(share * wanted) - counted;
-          if (more > 0) {
-            [counted, loaded] = [counted + more, loaded + more];
-            body.onProgress?.({ loaded, total: end - start });
-          }
-        };
-        const chunk = renewDuring(readChunk(body, index, stop.signal, onShare)).then((bytes) => {
-          onShare(1);
-          return bytes.subarray(Math.max(start - from, 0), end - from);
-        });
-        // It is told when its turn comes.
-        chunk.catch(() => undefined);
-        ahead.push(chunk);
-        next += 1;
-      }
-      const chunk = ahead.shift();
-      if (chunk === undefined) {
-        controller.close();
-      } else {
-        // Nobody reads what comes after one that failed.
-        controller.enqueue(await chunk.catch((error: unknown) => {
-          stop.abort(error);
-          throw error;
-        }));
-      }
-    },
-    cancel: (reason) => stop.abort(reason),
-  }, { highWaterMark: 0 });
+  return async (controller: ReadableStreamDefaultController<Uint8Array<ArrayBuffer>>): Promise<void> => {
+    throwIfEnded(body.limits);
+    while (ahead.length < AHEAD && next * PIECE_BYTES < end) {
+      const index = next;
+      const from = index * PIECE_BYTES;
+      const wanted = Math.min(end, from + PIECE_BYTES) - Math.max(start, from);
+      let counted = 0;
+      // A chunk travels whole, and may do so again.
+      const onShare = (share: number): void => {
+        const more = Math.floor(share * wanted) - counted;
+        if (more > 0) {
+          [counted, loaded] = [counted + more, loaded + more];
+          body.onProgress?.({ loaded, total: end - start });
+        }
+      };
+      const chunk = renewDuring(readChunk(body, index, stop, onShare)).then((bytes) => {
+        onShare(1);
+        return bytes.subarray(Math.max(start - from, 0), end - from);
+      });
+      // It is told when its turn comes.
+      chunk.catch(() => undefined);
+      ahead.push(chunk);
+      next += 1;
+    }
+    const chunk = ahead.shift();
+    if (chunk === undefined) {
+      controller.close();
+    } else {
+      controller.enqueue(await chunk);
+    }
+  };
 }
 
 /** Renews while any read given to it is pending. Renewals bypass the queue and the core's calls, so a late one counts against no node. */

@@ -51,7 +51,7 @@ export function update(
       if (body !== undefined) {
         return lostRace(error, key, ifMatch);
       }
-      // A chunked body breaks off when it is overwritten, and Chromium's `text()` hides why.
+      // A chunked body breaks off when it is overwritten, and the updater may have replaced that error.
       if (current?.bodyUsed === true && current.info.size > PIECE_BYTES && !(error instanceof TimeoutError)) {
         const currentVersion = (await store.head(key, remaining(limits)))?.version ?? null;
         if (currentVersion !== ifMatch) {
