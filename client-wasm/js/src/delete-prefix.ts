@@ -1,8 +1,8 @@
-/** Deletes everything under a prefix, one page of its listing at a time. */
+/** Ends the sharing under a prefix, and deletes its objects one page of its listing at a time. */
 
 import { errorOf } from "./errors.js";
+import { type FolderCall, unshare } from "./folder-calls.js";
 import { CALLER, type StepOptions } from "./limits.js";
-import type { BaseStore } from "./store.js";
 import type { DeletePrefixOptions } from "./types.js";
 import { text } from "./words.js";
 
@@ -10,13 +10,24 @@ import { text } from "./words.js";
 const PAGE_SIZE = 200;
 
 /** See {@link BaseStore.deletePrefix}. */
-export async function deletePrefix(
-  store: Pick<BaseStore, "list" | "deleteMany">, prefix: string, options: DeletePrefixOptions & StepOptions,
-): Promise<number> {
-  const { all, dryRun, onProgress } = options;
-  if (text(prefix, "the prefix") === "" && all !== true) {
+export async function deletePrefix(call: FolderCall, prefix: string, options: DeletePrefixOptions & StepOptions): Promise<number> {
+  if (text(prefix, "the prefix") === "" && options.all !== true) {
     throw errorOf({ code: "invalid", message: "an empty prefix deletes every object in the bucket: pass { all: true } to confirm" });
   }
+  if (options.dryRun || options.keepGrants) {
+    return deleteObjects(call, prefix, options);
+  }
+  // Sharing ends first, so that an interrupted delete leaves no access.
+  const { kept } = await unshare(call, prefix);
+  const deleted = await deleteObjects(call, prefix, options);
+  if (kept > 0) {
+    await unshare(call, prefix);
+  }
+  return deleted;
+}
+
+async function deleteObjects({ store }: FolderCall, prefix: string, options: DeletePrefixOptions & StepOptions): Promise<number> {
+  const { dryRun, onProgress } = options;
   const call = stepOf(options);
   let deleted = 0;
   for await (const { objects } of store.list(prefix, { ...call, pageSize: PAGE_SIZE }).pages()) {
@@ -32,6 +43,6 @@ export async function deletePrefix(
 }
 
 /** The options of each call that it makes. */
-export function stepOf({ signal, timeout, ...options }: StepOptions): StepOptions {
+function stepOf({ signal, timeout, ...options }: StepOptions): StepOptions {
   return { [CALLER]: options[CALLER], ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
 }

@@ -1,29 +1,26 @@
 /** The Grants service. A repeated request does no harm, so they are hedged and retried like reads. */
 
 import { secondsOf } from "./duration.js";
-import { StoreError } from "./errors.js";
 import type { Grant, GrantRole, Group, InviteOptions, Recipient, WhoAmI } from "./grant-types.js";
 import type { GrantCall } from "./grants.js";
-import { renewed, type StepOptions } from "./limits.js";
+import { renewed } from "./limits.js";
 import { plainRead } from "./operation.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
-import type { BaseStore } from "./store.js";
 import type { ObjectRef } from "./url-types.js";
-import { ANONYMOUS } from "./user.js";
 import { check, shown, text } from "./words.js";
 
 /** The nodes' limit: ten years. */
 const EXPIRES_DAYS_MAX = 3_653;
-/** Delays hedging: of two requests that revoke one grant, the second finds none. */
-const REVOKE_WORK_MS = 1_500;
+/** Delays hedging: of two requests that revoke one grant, the second finds none, and two that set its role race. */
+const CHANGE_WORK_MS = 1_500;
 /** In the order of their field numbers. */
 const RECIPIENT_FIELDS = ["user", "email", "claim", "value"];
 
 /** Without `to`, an invitation. */
 export async function createGrant(call: GrantCall<InviteOptions>, path: ObjectRef, to?: Recipient): Promise<Grant> {
   const { role, expiresIn, issuer = "" } = call.options;
-  check(role === "viewer" || role === "editor", `role must be "viewer" or "editor", not ${shown(role)}`);
+  checkRole(role);
   const { key, version } = typeof path === "object" && path !== null ? path : { key: path, version: "" };
   const fields: Field[] = [
     [1, crypto.getRandomValues(new Uint8Array(16))], [2, call.bucket], [3, text(key, "the path")], [4, role],
@@ -58,19 +55,10 @@ export async function revokeGrant(call: GrantCall, id: string): Promise<boolean>
   return (await send(call, "Revoke", [[1, call.bucket], [2, text(id, "the grant's id")]])).number(1) === 1;
 }
 
-/** With the caller's folder links. Leaves the grants if the caller lacks `grant` there, or if the cluster has no grants because it is open or old. */
-export async function revokeGrantsUnder(call: GrantCall, { shares }: Pick<BaseStore, "shares">, prefix: string, step: StepOptions): Promise<void> {
-  const none = (error: unknown) => {
-    const harmless = ["forbidden", "invalid", call.limits.caller?.user === ANONYMOUS && "unauthenticated"];
-    return error instanceof StoreError && harmless.includes(error.code) ? [] : Promise.reject(error);
-  };
-  const links = await shares.list(prefix, step).catch(none);
-  for (const { id } of links.filter((link) => link.folder)) {
-    await shares.revoke(id, step);
-  }
-  for (const { id } of await listGrants(call, prefix).catch(none)) {
-    await revokeGrant({ ...call, limits: renewed(call.limits) }, id);
-  }
+export async function setGrantRole(call: GrantCall, id: string, role: GrantRole): Promise<Grant> {
+  checkRole(role);
+  const fields: Field[] = [[1, crypto.getRandomValues(new Uint8Array(16))], [2, call.bucket], [3, text(id, "the grant's id")], [4, role]];
+  return grantOf(call.bucket, await send(call, "SetRole", fields));
 }
 
 export async function whoami(call: GrantCall): Promise<WhoAmI> {
@@ -87,8 +75,12 @@ export async function whoami(call: GrantCall): Promise<WhoAmI> {
 function send({ client, bucket, limits }: GrantCall, method: string, fields: readonly Field[]): Promise<Message> {
   const request = encode(fields);
   const encoding = ["List", "Received", "WhoAmI"].includes(method) ? plainRead(request) : { encode: () => request };
-  const workMs = method === "Revoke" ? REVOKE_WORK_MS : 0;
+  const workMs = method === "Revoke" || method === "SetRole" ? CHANGE_WORK_MS : 0;
   return run(client, { path: `holdfast.v1.Grants/${method}`, bucket, key: "", workMs, ...encoding, read: (message) => new Message(message) }, limits);
+}
+
+function checkRole(role: GrantRole): void {
+  check(role === "viewer" || role === "editor", `role must be "viewer" or "editor", not ${shown(role)}`);
 }
 
 function encodeRecipient(to: Recipient): Uint8Array {
@@ -102,7 +94,7 @@ function recipientOf(bytes: Uint8Array): Recipient {
   return nonEmpty(new Message(bytes), { user: 1, email: 2, claim: 3, value: 4 }) as Recipient;
 }
 
-function grantOf(bucket: string, grant: Message): Grant {
+export function grantOf(bucket: string, grant: Message): Grant {
   return {
     id: grant.text(1),
     bucket,

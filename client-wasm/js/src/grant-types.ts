@@ -70,6 +70,11 @@ export interface Grants {
   list(prefix?: string, options?: CallOptions): Promise<Grant[]>;
   /** The grants for the calling user, in no particular order. The timeout applies to each page. */
   received(options?: CallOptions): AsyncIterable<Grant>;
+  /**
+   * Changes a grant's role, and keeps its id. For its creator, and for callers with `grant` on its path. Rejects with
+   * `NotFoundError` if the grant has ended.
+   */
+  setRole(id: string, role: GrantRole, options?: CallOptions): Promise<Grant>;
   /** False if there was no such grant, perhaps because an earlier attempt of this call revoked it. */
   revoke(id: string, options?: CallOptions): Promise<boolean>;
 }

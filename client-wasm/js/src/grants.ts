@@ -44,6 +44,7 @@ export function grantsOf(client: Client, parts: PartLoader, bucket: string, limi
         yield* await once("grants", options, async (part, call) => part.eachGrant(call, "Received", ""));
       },
     }),
+    setRole: (id, role, options = {}) => once("grants.setRole", options, (part, call) => part.setGrantRole(call, id, role)),
     revoke: (id, options = {}) => once("grants", options, (part, call) => part.revokeGrant(call, id)),
   };
 }

@@ -65,6 +65,7 @@ const CALLS: Readonly<Record<string, (store: Store, key: string) => Promise<unkn
   "grants.accept": ({ grants }) => grants.accept(ID),
   "grants.list": ({ grants }) => grants.list(),
   "grants.received": ({ grants }) => next(grants.received()),
+  "grants.setRole": ({ grants }) => grants.setRole(ID, "viewer"),
   "grants.revoke": ({ grants }) => grants.revoke(ID),
   "buckets.list": ({ buckets }) => buckets.list(),
   "buckets.create": ({ buckets }) => buckets.create("b"),

@@ -3,6 +3,7 @@
 import { type Core, type CoreHandle, isCoreLoaded, Method, parse } from "./core-host.js";
 import type { Fault } from "./errors.js";
 import { decodeFault, decodeHead, decodeList } from "./first-replies.js";
+import { encode } from "./protobuf.js";
 import { headerFieldsOf } from "./stored-headers.js";
 import type { ObjectInfo, RecordedAttributes, StoredHeaders } from "./types.js";
 
@@ -120,4 +121,10 @@ function readWindows<T extends object>(
     onWindow(window, at);
     at += window.next;
   } while (at < message.byteLength);
+}
+
+/** The fault in an ErrorDetail that is a field of a reply. */
+export function readDetail(handle: CoreHandle, detail: Uint8Array = new Uint8Array()): Fault {
+  // The core reads an ErrorDetail only as google.rpc.Status.details, in a google.protobuf.Any.
+  return readFault(handle, encode([[3, encode([[2, detail]])]])) ?? { code: "internal", message: "the node gave no reason" };
 }

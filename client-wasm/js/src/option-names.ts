@@ -1,5 +1,7 @@
-/** Warns about options that would be ignored. It refuses only a misplaced dry run, since working programs may pass objects with extra fields. */
+/** Warns about options that would be ignored. Working programs may pass extra fields, so it refuses only dry runs and restrictions of access. */
 
+import { errorOf } from "./errors.js";
+import { refusalOfRestriction } from "./restrictions.js";
 import { STORED_HEADERS } from "./stored-headers.js";
 import { check, wrongType } from "./words.js";
 
@@ -11,7 +13,8 @@ const COPY = ["fromVersion", "toBucket", ...CONDITION, ...CALL];
 const GET = ["range", "onProgress", ...CONDITION, ...CALL];
 const LIST = ["delimiter", "pageSize", ...CALL];
 const PURGE = ["bypassGovernance", ...CALL];
-const URL_OPTIONS = ["version", "download", "width", "height", "fit", "quality", "format"];
+const IMAGE = ["width", "height", "fit", "quality", "format"];
+const URL_OPTIONS = ["version", "download", ...IMAGE];
 
 const KNOWN = {
   Store: ["bucket", "endpoints", "endpointsOnly", "publicUrl", "headers", "token", "singleUser", "timeout", "fetch"],
@@ -35,10 +38,14 @@ const KNOWN = {
   srcset: URL_OPTIONS,
   signedUrl: ["expiresIn", "verbs", "maxSize", ...URL_OPTIONS, ...CALL],
   signer: ["expiresIn", "window", ...CALL],
-  "shares.create": ["expiresIn", ...URL_OPTIONS.filter((name) => name !== "download"), ...CALL],
-  "shares.createFolder": ["list", "expiresIn", ...CALL],
+  "signer.url": URL_OPTIONS,
+  "signer.srcset": URL_OPTIONS,
+  "signer.folderUrl": [],
+  "shares.create": ["expiresIn", "version", ...IMAGE, ...CALL],
+  "shares.createFolder": ["list", "expiresIn", ...IMAGE, ...CALL],
   "grants.create": ["to", "role", "expiresIn", "issuer", ...CALL],
   "grants.invite": ["role", "expiresIn", "issuer", ...CALL],
+  "grants.setRole": CALL,
   "versions.list": ["pageSize", ...CALL],
   "versions.listAll": LIST,
   "versions.get": GET,
@@ -85,6 +92,8 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
 };
 
 const DESTRUCTIVE = ["purge", "trash.empty", "versions.rewind"];
+/** The names in {@link KNOWN} of the calls that give access. */
+const GIVES_ACCESS = /^(sign|shares\.|grants\.)/;
 
 const warned = new Set<string>();
 
@@ -94,6 +103,10 @@ export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
     throw wrongType(`the options of ${call}`, "a plain object", options);
   }
   const known: readonly string[] = KNOWN[call];
+  const refusal = GIVES_ACCESS.test(call) ? refusalOfRestriction(call, options, known, call === "grants.setRole" ? { canWrite: true } : {}) : undefined;
+  if (refusal !== undefined) {
+    throw errorOf({ code: "invalid", message: `${refusal} ${listed(known)}` });
+  }
   for (const name of Object.keys(options)) {
     // Ignoring it would destroy something that the caller meant to keep.
     const isGuard = DESTRUCTIVE.includes(call) && normalised(name) === "dryrun";
@@ -125,9 +138,13 @@ function advice(name: string, known: readonly string[]): string {
   }
   const meant = known.find((option) => [option, ...ALIASES[option] ?? []].map(normalised).includes(normalised(name)));
   if (meant === undefined) {
-    return `Its options are ${known.join(", ")}.`;
+    return listed(known);
   }
   return ALIASES.ifNoneMatch?.includes(normalised(name)) ? 'Use ifNoneMatch: "*" to keep an existing object.' : `Did you mean "${meant}"?`;
+}
+
+function listed(known: readonly string[]): string {
+  return known.length === 0 ? "It has no options." : `Its options are ${known.join(", ")}.`;
 }
 
 /** Ignores case, separators and a plural. */

@@ -283,6 +283,8 @@ export class NodeDouble {
         return this.#chunks(method, fields);
       case "Status":
         return this.#status();
+      case "Unshare":
+        return number(2, 0);
       case "Outcome":
         return Buffer.concat([number(1, 1), bytes(2, "1-1-1-a")]);
       case "PutMany":

@@ -1,6 +1,6 @@
 /** Recognises requests that were refused before any node saw them, usually by a proxy. */
 
-import { type ErrorCode, errorOf, type StoreError } from "./errors.js";
+import { type ErrorCode, errorOf, StoreError } from "./errors.js";
 
 /** The request did nothing. Unless the code is `overloaded`, repeating it will not help. */
 export class Refusal extends Error {
@@ -8,13 +8,16 @@ export class Refusal extends Error {
   readonly code: ErrorCode;
   /** The HTTP status, if one caused it. */
   readonly status: number | undefined;
+  /** The gRPC status, if one caused it. */
+  readonly grpcStatus: number | undefined;
   /** Set by the channel, if the response had one. */
   requestId: string | undefined;
 
-  constructor(code: ErrorCode, message: string, details: { readonly status?: number; readonly cause?: unknown } = {}) {
+  constructor(code: ErrorCode, message: string, details: { readonly status?: number; readonly grpcStatus?: number; readonly cause?: unknown } = {}) {
     super(message, details);
     this.code = code;
     this.status = details.status;
+    this.grpcStatus = details.grpcStatus;
   }
 
   /** The error for the caller. */
@@ -52,5 +55,10 @@ export function httpRefusal(url: string, status: number): Refusal | undefined {
 export function grpcRefusal(url: string, status: number, message: string): Refusal | undefined {
   const code = GRPC_CODES[status];
   const reason = message || (status === UNIMPLEMENTED ? "the node is too old for this call, so upgrade it" : "");
-  return code && new Refusal(code, `${url} refused the request with gRPC status ${status}: ${reason}`);
+  return code && new Refusal(code, `${url} refused the request with gRPC status ${status}: ${reason}`, { grpcStatus: status });
+}
+
+/** Whether a call failed because the nodes are too old to know it. */
+export function isUnknownCall(error: unknown): boolean {
+  return error instanceof StoreError && error.cause instanceof Refusal && error.cause.grpcStatus === UNIMPLEMENTED;
 }

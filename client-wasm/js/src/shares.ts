@@ -7,7 +7,7 @@ import type { ObjectUrls } from "./object-urls.js";
 import { encode, type Field, Message } from "./protobuf.js";
 import { run } from "./run.js";
 import { folderOf, parametersOf, queryOf, resolved } from "./url-query.js";
-import type { FolderShareOptions, IssuedShareLink, ObjectRef, ShareOptions } from "./url-types.js";
+import type { FolderShareOptions, ImageOptions, IssuedShareLink, ObjectRef, ShareOptions } from "./url-types.js";
 import { check, shown, text } from "./words.js";
 
 /** The nodes' limit: ten years. */
@@ -35,7 +35,11 @@ export async function createFolderShare(client: Client, urls: ObjectUrls, prefix
     [1, crypto.getRandomValues(new Uint8Array(16))], [2, urls.bucket], [3, folderOf(prefix)],
     [4, expiresIn === undefined ? 0 : secondsOf(expiresIn, "expiresIn", EXPIRES_DAYS_MAX)], [5, Number(list)],
   ];
-  return linkOf(urls, await call(client, urls.bucket, "", "CreateFolder", fields, limits));
+  const image = queryOf(parametersOf(options));
+  const reply = image === ""
+    ? call(client, urls.bucket, "", "CreateFolder", fields, limits)
+    : call(client, urls.bucket, "", "CreateResizedFolder", [[1, encode(fields)], [2, image]], limits);
+  return linkOf(urls, await reply);
 }
 
 export async function listShares(client: Client, urls: ObjectUrls, method: "List" | "ListAll", prefix: string, limits: Limits): Promise<IssuedShareLink[]> {
@@ -60,7 +64,7 @@ function call(client: Client, bucket: string, key: string, method: string, field
   return run(client, { path: `holdfast.v1.Shares/${method}`, bucket, key, workMs, encode: () => request, read: (message) => new Message(message) }, limits);
 }
 
-function linkOf(urls: ObjectUrls, share: Message): IssuedShareLink {
+export function linkOf(urls: ObjectUrls, share: Message): IssuedShareLink {
   const [key, version, token, expiresMs] = [share.text(2), share.text(3), share.text(4), share.number(7)];
   const [creator, folder] = [share.text(5), share.number(10) === 1];
   // A token covers the version. An open cluster gives neither a token nor a creator.
@@ -72,9 +76,14 @@ function linkOf(urls: ObjectUrls, share: Message): IssuedShareLink {
     pinned: share.number(9) === 1,
     folder,
     lists: share.number(11) === 1,
+    ...(share.text(8) !== "" && { image: imageOf(share.text(8)) }),
     url: token === "" && creator !== "" ? "" : url,
     creator: creator || undefined,
     created: new Date(share.number(6)),
     expires: expiresMs === 0 ? null : new Date(expiresMs),
   };
+}
+
+function imageOf(query: string): ImageOptions {
+  return Object.fromEntries([...new URLSearchParams(query)].map(([name, value]) => [name, /^\d+$/.test(value) ? Number(value) : value]));
 }

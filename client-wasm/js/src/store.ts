@@ -11,6 +11,7 @@ import { CoreHandle, type CoreSource, Method } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { endpointsOf } from "./endpoints.js";
 import { errorOf, NotFoundError } from "./errors.js";
+import type { FolderCall } from "./folder-calls.js";
 import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
 import type { Grant, Grants, WhoAmI } from "./grant-types.js";
 import { grantsOf, tokenPrefixOf } from "./grants.js";
@@ -49,6 +50,8 @@ import { record, text } from "./words.js";
 
 const UNPROXIED = Symbol("unproxied");
 
+type FolderAction<T> = (part: typeof import("./parts/calls.js"), call: FolderCall) => Promise<T>;
+
 /** One bucket of a cluster. Cheap to make; keep one per bucket, since it learns which nodes are well. */
 export class BaseStore {
   /** The bucket that its keys belong to. */
@@ -66,7 +69,12 @@ export class BaseStore {
   /** Whether the store can reach its nodes. */
   readonly connection: Connection;
   /** @internal For `holdfast/react` and `holdfast/folders`. `tokens` is undefined unless the token comes from a function. */
-  readonly identity: () => { readonly closed: AbortSignal; readonly tokens: Tokens | undefined; readonly errorOf: typeof errorOf };
+  readonly identity: () => {
+    readonly closed: AbortSignal;
+    readonly tokens: Tokens | undefined;
+    readonly errorOf: typeof errorOf;
+    folders<T>(options: CallOptions, action: FolderAction<T>): Promise<T>;
+  };
   readonly #client: Client;
   readonly #parts: PartLoader;
   readonly #urls: ObjectUrls;
@@ -94,7 +102,8 @@ export class BaseStore {
     // A view is an instance of the entry's class, whose constructor takes no parent.
     this.#newView = (token, derived) => Reflect.construct(BaseStore, [{ ...this.#options, token }, source, parts, hasher, derived], new.target);
     this.connection = this.#client.connection;
-    const identity = { closed: this.#client.closed, tokens: typeof options.token === "function" ? this.#client.tokens : undefined, errorOf };
+    const tokens = typeof options.token === "function" ? this.#client.tokens : undefined;
+    const identity = { closed: this.#client.closed, tokens, errorOf, folders: this.#folders.bind(this) };
     this.identity = () => identity;
     this.#parts = new PartLoader(this.#client, parts);
     this.buckets = bucketsOf(this.#client, this.#parts, (given) => this.#limits(given));
@@ -253,21 +262,20 @@ export class BaseStore {
   }
 
   /**
-   * Deletes the objects whose keys begin with `prefix`, and counts them. Then revokes the grants there, if the caller may.
+   * Ends everybody's grants and links under `prefix`, then deletes the objects whose keys begin with it, and counts them.
    * Not atomic: after an error, call it again.
    */
   async deletePrefix(prefix: string, options: DeletePrefixOptions = {}): Promise<number> {
     warnOfUnknown("deletePrefix", options);
     const store = this[UNPROXIED]();
     const bound = store.#bound(options);
-    const limits = store.#limits(bound);
-    return store.#parts.use("calls", limits, async (part) => {
-      const deleted = await part.deletePrefix(this, prefix, bound);
-      if (!bound.dryRun && !bound.keepGrants) {
-        await part.revokeGrantsUnder({ client: store.#client, bucket: this.bucket, options, limits }, store, prefix, part.stepOf(bound));
-      }
-      return deleted;
-    });
+    return store.#folders(bound, (part, call) => part.deletePrefix(call, prefix, bound));
+  }
+
+  async #folders<T>(options: CallOptions, action: FolderAction<T>): Promise<T> {
+    const limits = this.#limits(options);
+    const [calls, urls] = await Promise.all([this.#parts.load("calls", limits), this.#parts.load("urls", limits)]);
+    return action(calls, { client: this.#client, bucket: this.bucket, limits, store: this, linkOf: (share) => urls.linkOf(this.#urls, share) });
   }
 
   /**

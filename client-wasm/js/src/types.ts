@@ -167,7 +167,7 @@ export interface DeletePrefixOptions extends CallOptions {
   readonly dryRun?: boolean;
   /** Called after each page of keys, with the count so far. */
   readonly onProgress?: (progress: { readonly deleted: number }) => void;
-  /** Empties a folder that stays shared. By default the caller's folder links are revoked, and the grants if it has `grant`. */
+  /** Empties a folder that stays shared. By default its grants, invitations and links end, whoever made them. */
   readonly keepGrants?: boolean;
 }
 

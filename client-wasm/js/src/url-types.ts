@@ -25,9 +25,12 @@ export type ObjectRef = string | { readonly key: string; readonly version: strin
 
 /** Options of `signer`. `signal` aborts only the first request; `timeout` also applies to each renewal. */
 export interface SignerOptions extends CallOptions {
-  /** Its URLs last at least this long: from one second to seven days. Default: one hour. */
+  /** Its URLs last at least this long: from one second to seven days. Default, and the most through a grant: one hour. */
   readonly expiresIn?: Duration | undefined;
-  /** Its URLs stay the same for this long, and last up to this much longer. Default: a day, or a shorter `expiresIn` if given. */
+  /**
+   * Its URLs stay the same for this long, and last up to this much longer. Default: a day, or a shorter `expiresIn` if given.
+   * Through a grant, at most 15 minutes.
+   */
   readonly window?: Duration | undefined;
 }
 
@@ -66,6 +69,8 @@ export interface ShareLink {
   readonly folder?: boolean;
   /** A folder's URL gives a listing. */
   readonly lists?: boolean;
+  /** The only variant of a picture that it reads. Absent: it reads originals. */
+  readonly image?: ImageOptions;
   /** Empty for another user's link from `listAll`. */
   readonly url: string;
   /** `user:ISSUER:SUBJECT`, `key:ID` or `root`. Undefined on an open cluster. */
@@ -90,8 +95,8 @@ export interface ShareOptions extends CallOptions, ImageOptions {
   readonly expiresIn?: Duration | undefined;
 }
 
-/** Options of `shares.createFolder`. */
-export interface FolderShareOptions extends CallOptions, Pick<ShareOptions, "expiresIn"> {
+/** Options of `shares.createFolder`. With image options the link reads only that variant of each picture, and no other files. */
+export interface FolderShareOptions extends CallOptions, ImageOptions, Pick<ShareOptions, "expiresIn"> {
   /** The link also lists the folder: as HTML for browsers, otherwise as JSON. Needs the verb `list`. */
   readonly list?: boolean | undefined;
 }

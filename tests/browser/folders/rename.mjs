@@ -1,113 +1,205 @@
-// A rename never loses a file, and never lets a grant open more or last longer.
+// A rename never loses a file, keeps the ids and URLs of its sharing, and never lets that open more.
 
 import assert from "node:assert/strict";
-import { mock } from "node:test";
 
 import { renamePrefix } from "../../../client-wasm/js/dist/folders.js";
+import { EDITOR, fill, idsOf, keysOf, NONE_ENDED, objectsOf, sharingOf, textAt, textOf, VIEWER } from "./fixtures.mjs";
 
-const VIEWER = { to: { user: "bob" }, role: "viewer" };
-const objectsOf = async (store, prefix = "") => (await store.listPage(prefix)).objects;
-const keysOf = async (store) => (await objectsOf(store)).map(({ key }) => key);
-const fill = (store, ...keys) => Promise.all(keys.map((key) => store.put(key, key, { metadata: { key } })));
-
-/** Passes each of the store's changes to `around(name, perform)`. */
-function intercepted(store, around) {
-  for (const [owner, names] of [[store, ["copy", "rename"]], [store.grants, ["create", "invite", "revoke"]], [store.shares, ["revoke"]]]) {
-    for (const name of names) {
-      const real = owner[name].bind(owner);
-      owner[name] = (...args) => around(name, () => real(...args));
-    }
-  }
+/** Awaits `before(move)` ahead of each step and each move of a rename. `move` has the arguments of `store.rename`. */
+function intercepted(store, before) {
+  const identity = store.identity();
+  const { folders } = identity;
+  const rename = store.rename.bind(store);
+  identity.folders = (...args) => before().then(() => folders(...args));
+  store.rename = (...move) => before(move).then(() => rename(...move));
   return store;
 }
 
+/** Runs `action` once, after the node has handed out the first moves and before any is made. */
+function beforeMoves(store, action) {
+  let done;
+  return intercepted(store, async (move) => {
+    done ??= move && action();
+    await done;
+  });
+}
+
+/** Checks that the rename and its dry run are refused, and change nothing. */
+async function assertRefused({ admin, ann }, from, to, expected) {
+  const state = async () => [await objectsOf(admin), await sharingOf(admin)];
+  const before = await state();
+  for (const dryRun of [true, false]) await assert.rejects(renamePrefix(ann, from, to, { dryRun }), expected, `${from} to ${to}`);
+  assert.deepEqual(await state(), before);
+}
+
+/** Renames a folder of three sharers with a client that dies after `calls` calls, and then again. True if it did not die. */
+async function interrupt({ admin, ann, userOf }, calls, { leavesCopy }) {
+  const root = `team/${calls}-${leavesCopy}/`;
+  const from = `${root}old/`;
+  const to = `${root}new/`;
+  const cat = userOf("cat");
+  const files = await fill(admin, `${from}a`, `${from}sub/b`, `${from}sub/c`);
+  await fill(admin, `${to}private`);
+  const folderGrant = await ann.grants.create(`${from}sub/`, { ...VIEWER, expiresIn: "1h" });
+  const fileGrant = await cat.grants.create(files[0], VIEWER);
+  await admin.grants.create(files[1], EDITOR);
+  const { invitation } = await cat.grants.invite(`${from}sub/`, { role: "editor" });
+  const folderLink = await cat.shares.createFolder(`${from}sub/`);
+  const fileLink = await ann.shares.create(files[0]);
+  const terms = async () => (await sharingOf(admin, root)).map(({ url: _url, path, key, ...rest }) => ({ ...rest, name: (path ?? key).slice(from.length) }));
+  const termsBefore = await terms();
+  const contentOf = ({ key, hash, owner, metadata }) => JSON.stringify([key.slice(from.length), hash, owner, metadata]);
+  const bob = userOf("bob").through(folderGrant);
+  const assertIntact = async () => {
+    const contents = (await objectsOf(admin, root)).map(contentOf);
+    for (const file of files) assert(contents.includes(contentOf(file)), `${file.key} is lost`);
+    assert.equal(await textAt(fileLink.url), `${from}a`);
+    assert.deepEqual(await terms(), termsBefore);
+    for (const key of [`${to}private`, `${to}a`]) assert.equal(await textOf(bob, key), "forbidden");
+  };
+
+  let left = calls;
+  const dying = intercepted(userOf("ann"), async (move) => {
+    if (left-- > 0) return;
+    if (move && leavesCopy) await ann.copy(...move);
+    throw new Error("died");
+  });
+  const isDone = await renamePrefix(dying, from, to).then(() => true, ({ message }) => assert.equal(message, "died"));
+  await assertIntact();
+  const unmoved = await keysOf(admin, from);
+  const hasSwitched = !unmoved.some((key) => key.startsWith(`${from}sub/`));
+  assert.equal(await textOf(bob, `${to}sub/b`), hasSwitched ? `${from}sub/b` : "forbidden");
+
+  assert.deepEqual(await renamePrefix(ann, from, to), { moved: unmoved.length, remaining: 0, ...NONE_ENDED });
+  await assertIntact();
+  assert.deepEqual([await keysOf(admin, from), await sharingOf(admin, from)], [[], []]);
+  await admin.put(`${from}sub/b`, "the next folder of that name");
+  assert.equal(await textOf(bob, `${from}sub/b`), "forbidden");
+  assert.equal(await textAt(`${folderLink.url}b`), `${from}sub/b`);
+  assert.equal(await textOf(userOf("bob").through(fileGrant), `${to}a`), `${from}a`);
+  assert.equal((await userOf("dan").grants.accept(invitation)).path, `${to}sub/`);
+  return isDone;
+}
+
 export const scenarios = {
-  /** The client dies after each number of changes, as does one that has lost the last answer. Every rename may also stop halfway. */
-  async "rename-interrupted"({ admin, ann, userOf, note }) {
-    for (let [round, isDone] = [0, false]; !isDone; round++) {
-      const [root, from, to] = ["", "old/", "new/"].map((name) => `${round}/${name}`);
-      const relative = (path) => path.slice(from.length);
-      const fileOf = ({ key, hash, owner, metadata }) => JSON.stringify([relative(key), hash, owner, metadata]);
-      const termsOf = ({ path, to, role, pinned }) => JSON.stringify([relative(path), to, role, pinned]);
-      const files = await fill(admin, `${from}a`, `${from}b`, `${from}sub/c`);
-      const grants = await Promise.all([
-        ann.grants.create(`${from}sub/`, { ...VIEWER, expiresIn: "1h" }),
-        ann.grants.create(files[0], VIEWER),
-        ann.grants.create(files[1], { ...VIEWER, role: "editor" }),
-      ]);
-      await ann.shares.createFolder(from);
-      const checked = async () => {
-        const [objects, listed] = [await objectsOf(admin, root), (await admin.grants.list(root)).filter(({ to }) => to)];
-        for (const file of files) assert(objects.map(fileOf).includes(fileOf(file)), `${file.key} is lost`);
-        assert.deepEqual(new Set(listed.map(termsOf)), new Set(grants.map(termsOf)));
-        for (const { path, expires } of listed) assert(path.endsWith("/") ? expires && expires <= grants[0].expires : expires === null);
-        return [...objects.map(({ key }) => key), ...listed.map(({ path }) => path)];
-      };
-
-      let left = round >> 1;
-      const dying = userOf("ann");
-      if (round % 2 === 1) dying.rename = (...args) => (left === 0 ? ann.copy(...args).then(() => Promise.reject("died")) : ann.rename(...args));
-      intercepted(dying, (_, perform) => (left-- > 0 ? perform() : Promise.reject("died")));
-      isDone = await renamePrefix(dying, from, to).then(() => true, (error) => assert.equal(error, "died"));
-      await checked();
-      assert.equal((await renamePrefix(ann, from, to)).remaining, 0);
-      assert.deepEqual((await checked()).map((path) => path.slice(0, to.length)), Array(6).fill(to));
-      assert.deepEqual(await admin.shares.list(root), []);
-      if (isDone) note(`${round} interruptions`);
+  async "rename-interrupted"(test) {
+    await test.configure({}, { prefix: "team/", claims: { team: "red" } });
+    let calls = 0;
+    while (!await interrupt(test, calls, { leavesCopy: false })) {
+      await interrupt(test, calls, { leavesCopy: true });
+      calls += 1;
     }
+    assert(calls >= 5, "three moves, and a step on either side");
+    test.note(`${calls} points of interruption`);
   },
 
-  async "rename-ended-grants"({ ann, userOf }) {
-    const [replaced, deleted] = await fill(ann, "a/replaced", "a/deleted", "b/deleted");
-    const ended = await Promise.all([
-      ann.grants.create(replaced, VIEWER),
-      ann.grants.create(deleted.key, VIEWER),
-      ann.grants.invite("a/", { role: "viewer" }),
-      userOf("cat").grants.create("a/", VIEWER),
-      ann.grants.create("a/revoked/", VIEWER),
-    ]);
-    await ann.put(replaced.key, "private");
-    await ann.delete(deleted.key);
-    const racing = intercepted(userOf("ann"), (_, perform) => ann.grants.revoke(ended.at(-1).id).then(perform));
-    const { endedGrants } = await renamePrefix(racing, "a/", "b/");
-    assert.deepEqual(new Set(endedGrants.map(({ id }) => id)), new Set(ended.map(({ id }) => id)));
-    assert.deepEqual(await ann.grants.list(""), []);
+  async "rename-then-revoke"({ ann, userOf, configure }) {
+    await configure({}, { prefix: "{sub}/" });
+    await fill(ann, "ann/a/1", "ann/a/2");
+    const early = await ann.grants.create("ann/a/", VIEWER);
+    const late = await ann.grants.create("ann/a/", EDITOR);
+    const link = await ann.shares.createFolder("ann/a/");
+    await renamePrefix(beforeMoves(userOf("ann"), () => ann.grants.revoke(early.id)), "ann/a/", "ann/b/");
+    const reads = () => Promise.all([...[early, late].map((grant) => textOf(userOf("bob").through(grant), "ann/b/1")), textAt(`${link.url}1`)]);
+    assert.deepEqual(await reads(), ["forbidden", "ann/a/1", "ann/a/1"]);
+    assert.deepEqual([await ann.grants.revoke(late.id), await ann.shares.revoke(link.id)], [true, true]);
+    assert.deepEqual(await reads(), ["forbidden", "forbidden", 401]);
   },
 
-  async "rename-wrong-clock"({ ann, scope }) {
-    const { expires } = await ann.grants.create("a/", { ...VIEWER, expiresIn: "1h" });
-    const { now } = Date;
-    mock.method(Date, "now", () => now() - 86_400_000);
-    scope.defer(() => mock.reset());
-    await renamePrefix(ann, "a/", "b/");
-    assert((await ann.grants.list("b/"))[0].expires <= expires);
+  async "rename-ends-sharing"({ admin, ann, userOf, configure }) {
+    await configure({}, { prefix: "team/" }, { prefix: "{sub}/" });
+    const files = await fill(ann, "team/replaced", "team/deleted", "team/kept");
+    // Cat could not have shared Ann's own folder.
+    const cat = userOf("cat");
+    const grants = [await ann.grants.create(files[0], VIEWER), await ann.grants.create("team/deleted", VIEWER), await cat.grants.create("team/", VIEWER)];
+    const links = [await ann.shares.create("team/kept", { version: files[2].version }), await cat.shares.createFolder("team/")];
+    const moving = await ann.grants.create("team/", VIEWER);
+    await ann.put("team/replaced", "private");
+    await ann.delete("team/deleted");
+    for (const dryRun of [true, false]) {
+      assert.equal((await sharingOf(admin, "team/")).length, 6);
+      const result = await renamePrefix(ann, "team/", "ann/b/", { dryRun });
+      assert.deepEqual([result.moved, idsOf(result.endedGrants), idsOf(result.endedLinks), result.endedHidden], [2, idsOf(grants), idsOf(links), 0]);
+    }
+    assert.deepEqual(await sharingOf(admin), [{ ...moving, path: "ann/b/" }]);
   },
 
-  async "rename-refusals"({ ann, configure }) {
-    await fill(ann, "a/1", "a/2", "clash/2", "private/3");
+  async "rename-refusals"(test) {
+    const { ann } = test;
+    const files = await fill(ann, "a/1", "a/2", "clash/2", "private/3");
     await ann.grants.create("a/", VIEWER);
-    const state = async () => [await objectsOf(ann), await ann.grants.list("")];
-    const before = await state();
-    for (const args of [["a", "b/"], ["a/", ""], ["a/", "a/"], ["a/", "a/b/"], ["a/b/", "a/"], ["a/", `${"x".repeat(1023)}/`], ["a/", "b/", { dryRun: true }], ["a/", "b/../"]]) {
-      await assert.rejects(renamePrefix(ann, ...args), { code: "invalid" }, `${args}`);
+    for (const [from, to] of [["a", "b/"], ["a/", ""], ["a/", "a/"], ["a/", "a/b/"], ["a/b/", "a/"], ["a/", `${"x".repeat(1023)}/`], ["a/", "b/../"]]) {
+      await assertRefused(test, from, to, { code: "invalid" });
     }
-    await assert.rejects(renamePrefix(ann, "a/", "clash/"), { code: "condition-failed", key: "clash/2" });
-    await assert.rejects(renamePrefix(ann, "a/", "private/"), { code: "condition-failed", key: "private/3" });
+    await assertRefused(test, "a/", "clash/", { code: "condition-failed", key: "clash/2", currentVersion: files[2].version });
+    await assertRefused(test, "a/", "private/", { code: "condition-failed", key: "private/3" });
+    await assert.rejects(renamePrefix(ann, "a/", "b/", { dryrun: true }), { code: "invalid" });
     await assert.rejects(renamePrefix(ann, "a/", "b/", { signal: AbortSignal.abort() }), { name: "AbortError" });
-    await configure({ trash: "1d" }, { quota: 5_500 });
-    await assert.rejects(renamePrefix(ann, "a/", "b/"), { code: "quota-exceeded", limit: 5_500 });
-    assert.deepEqual(await state(), before);
+  },
+
+  async "rename-refused-by-rules"(test) {
+    const { admin, ann, userOf, configure } = test;
+    const own = { prefix: "{sub}/a/" };
+    await configure({}, own, { prefix: "{sub}/pictures/", types: ["image/*"] }, { prefix: "{sub}/closed/", verbs: ["read", "list", "grant"] });
+    await ann.put("ann/a/1", "", { contentType: "image/png" });
+    await ann.put("ann/a/2", "", { contentType: "text/plain" });
+    const bob = userOf("bob").through(await ann.grants.create("ann/a/", VIEWER));
+    await assertRefused(test, "ann/a/", "ann/pictures/", { code: "forbidden", key: /\/2$/ });
+    await assertRefused(test, "ann/a/", "ann/closed/", { code: "forbidden" });
+    // A pending move would take effect now, with the old folder empty and a file in the new one.
+    await ann.deleteMany(["ann/a/1", "ann/a/2"]);
+    for (const { key } of await fill(admin, "ann/pictures/1", "ann/closed/1")) assert.equal(await textOf(bob, key), "forbidden");
+  },
+
+  async "rename-quota-with-trash"(test) {
+    const { ann, configure } = test;
+    // Without `history`, the caller cannot see that there is a trash.
+    const rule = { prefix: "{sub}/", verbs: ["read", "list", "create", "replace", "delete"] };
+    await configure({ trash: "1d" }, { ...rule, quota: "100Ki" });
+    for (let at = 0; at < 8; at++) await ann.put(`ann/a/${at}`, new Uint8Array(10_000));
+    await assertRefused(test, "ann/a/", "ann/b/", { code: "quota-exceeded", limit: 102_400, used: 80_000 });
+    await configure({ trash: "1d" }, { ...rule, quota: "200Ki" });
+    assert.equal((await renamePrefix(ann, "ann/a/", "ann/b/")).moved, 8);
+  },
+
+  async "rename-teammates-file"(test) {
+    const { ann, userOf, configure } = test;
+    await configure({}, { verbs: ["read", "list"] }, { owner: true, verbs: ["create", "replace", "delete"] });
+    await fill(ann, "a/1", "a/2", "a/3");
+    await fill(userOf("cat"), "a/4");
+    await assertRefused(test, "a/", "b/", { code: "forbidden", key: "a/4" });
+    await userOf("cat").delete("a/4");
+    assert.equal((await renamePrefix(ann, "a/", "b/")).moved, 3);
+  },
+
+  async "rename-progress-and-abort"({ ann }) {
+    // More than the moves of one step.
+    const total = 40;
+    const files = await fill(ann, ...Array.from({ length: total }, (_, at) => `a/${at}`));
+    const link = await ann.shares.create(files[0].key, { version: files[0].version });
+    const reports = [];
+    const abortedAt = (moved, from, to) => {
+      const stop = new AbortController();
+      const onProgress = (progress) => {
+        reports.push(progress);
+        if (progress.moved === moved) stop.abort();
+      };
+      return renamePrefix(ann, from, to, { signal: stop.signal, onProgress });
+    };
+    assert.deepEqual(idsOf((await abortedAt(total, "a/", "b/")).endedLinks), [link.id]);
+    assert.deepEqual(reports, Array.from({ length: total + 1 }, (_, moved) => ({ moved, total })));
+    await assert.rejects(abortedAt(0, "b/", "c/"), { name: "AbortError" });
+    assert.deepEqual(await keysOf(ann, "c/"), []);
+    await assert.rejects(abortedAt(1, "b/", "c/"), { name: "AbortError" });
+    assert((await keysOf(ann, "c/")).length <= 4);
   },
 
   async "rename-races"({ ann, userOf, node }) {
     await fill(ann, "a/deleted", "a/replaced", "c/1", "e/1");
-    const after = (action, done) => intercepted(userOf("ann"), (_, perform) => {
-      done ??= action();
-      return done.then(perform);
-    });
+    const after = (action) => beforeMoves(userOf("ann"), action);
     const busy = after(() => Promise.all([ann.delete("a/deleted"), ann.put("a/replaced", "new"), ann.put("a/late", "")]));
-    assert.deepEqual(await renamePrefix(busy, "a/", "b/"), { moved: 1, remaining: 1, endedGrants: [] });
-    assert.equal(await (await ann.get("b/replaced")).text(), "new");
+    assert.deepEqual(await renamePrefix(busy, "a/", "b/"), { moved: 1, remaining: 1, ...NONE_ENDED });
+    assert.equal(await textOf(ann, "b/replaced"), "new");
     await assert.rejects(renamePrefix(after(() => ann.put("d/1", "other")), "c/", "d/"), { code: "condition-failed" });
     await ann.copy("e/1", "f/1");
     await assert.rejects(renamePrefix(after(() => renamePrefix(ann, "f/", "e/")), "e/", "f/"), { code: "condition-failed" });
@@ -119,8 +211,11 @@ export const scenarios = {
 
   async "rename-as-editor"({ ann, userOf, configure }) {
     await configure({}, { prefix: "{sub}/", quota: "1Mi" });
-    await fill(ann, "ann/a/1");
-    const editor = userOf("bob").through(await ann.grants.create("ann/", { ...VIEWER, role: "editor" }));
-    assert.deepEqual(await renamePrefix(editor, "ann/a/", "ann/b/"), { moved: 1, remaining: 0, endedGrants: [] });
+    const { key, version } = await ann.put("ann/a/1", "first");
+    const editor = userOf("bob").through(await ann.grants.create("ann/", EDITOR));
+    const eve = userOf("eve").through(await ann.grants.create("ann/a/", { ...VIEWER, to: { user: "eve" } }));
+    await ann.shares.create(key, { version });
+    assert.deepEqual(await renamePrefix(editor, "ann/a/", "ann/b/"), { moved: 1, remaining: 0, ...NONE_ENDED, endedHidden: 1 });
+    assert.equal(await textOf(eve, "ann/b/1"), "first");
   },
 };

@@ -38,7 +38,7 @@ export async function grantCalls({ cluster }) {
   await assert.rejects(ann.grants.invite(folder, { to: { user: "bob" }, role: "viewer" }), { code: "invalid" });
   for (const grant of [undefined, invitation, { id, bucket: "photos" }]) assert.throws(() => bob.through(grant), { code: "invalid" });
 
-  assert.equal(await bob.through(id).deletePrefix(folder), 1);
+  assert.equal(await bob.through(id).deletePrefix(folder, { keepGrants: true }), 1);
   for (const options of [{ dryRun: true }, { keepGrants: true }, {}]) {
     assert.equal((await ann.grants.list(folder)).length, 4);
     await ann.deletePrefix(folder, options);

@@ -10,7 +10,7 @@ export class Job {
   readonly #signal: AbortSignal | undefined;
   readonly #owner: Promise<string>;
 
-  /** `known` names the options beside `signal`. Others are refused: an ignored `dryRun` would move files. */
+  /** `known` names the options beside `signal`. Others are refused: a misspelt `dryRun` would move files. */
   constructor(name: string, store: BaseStore, options: { readonly signal?: AbortSignal | undefined; readonly onProgress?: unknown }, known: readonly string[]) {
     if (typeof store?.identity !== "function") {
       throw new TypeError(`${name}: the first argument must be a Store of the same version of holdfast`);
@@ -28,15 +28,16 @@ export class Job {
   }
 
   /** The options of the next call. Rejects after an abort, or if another user has signed in. */
-  async step(): Promise<CallOptions> {
+  async step({ ignoresAbort = false } = {}): Promise<CallOptions> {
+    const signal = ignoresAbort ? undefined : this.#signal;
     const [owner, user] = await Promise.all([this.#owner, this.#user()]);
-    this.#signal?.throwIfAborted();
+    signal?.throwIfAborted();
     // No token may mean an expired one, which the call itself refreshes.
     const fault = user === ANONYMOUS ? undefined : changeOfUser(owner, user);
     if (fault !== undefined) {
       throw this.error(fault);
     }
-    return this.#signal ? { signal: this.#signal } : {};
+    return signal ? { signal } : {};
   }
 
   check(holds: boolean, message: string): void {

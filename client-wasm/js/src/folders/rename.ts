@@ -1,56 +1,95 @@
-/** Renames a folder file by file. It keeps no state: the two folders tell a later call what is left to do. */
+/** Renames a folder. The node checks it, hands out the moves and moves the sharing; this performs the moves. */
 
+import type { FileMove } from "../folder-calls.js";
+import type { Grant } from "../grant-types.js";
 import type { BaseStore } from "../store.js";
-import { GrantMover, NO_SHARING } from "./grant-mover.js";
-import { Job, tolerating } from "./job.js";
-import { checkQuota, type Move, objectsOf, planRename } from "./rename-plan.js";
-import type { RenamePrefixOptions, RenamePrefixResult } from "./types.js";
+import type { IssuedShareLink } from "../url-types.js";
+import { isFolder, Job, tolerating } from "./job.js";
+import type { RenamedPrefix, RenamePrefixOptions } from "./types.js";
 
 /** Leaves the page two of a browser's six HTTP/1.1 connections. */
 const MOVES_AT_ONCE = 4;
 
 /**
- * Moves the files under `from` to `to` with the caller's grants, and ends their links. Not atomic: after an error each file has
- * at least one of its names, and the same call continues.
+ * Moves the files under `from` to `to`, with their grants and links, which keep their ids and URLs. Not atomic: after an error
+ * each file has at least one of its names, and the same call continues. An abort after the last file has moved is ignored.
  */
-export async function renamePrefix(store: BaseStore, from: string, to: string, options: RenamePrefixOptions = {}): Promise<RenamePrefixResult> {
-  const job = new Job("renamePrefix", store, options, ["onProgress"]);
-  const plan = await planRename(job, from, to);
-  const grants = new GrantMover(job, plan);
-  await grants.prepare();
-  await checkQuota(job, plan, plan.moves.filter(({ source, copy }) => !copy && grants.onFile(source).length > 0));
-
-  let [moved, total] = [0, plan.moves.length];
-  options.onProgress?.({ moved, total });
-  await grants.moveFolders();
-  await inParallel(plan.moves, async (move) => {
-    if (await tolerating(["not-found"], moveFile(job, grants, move))) {
-      moved += 1;
-    } else {
-      total -= 1;
+export async function renamePrefix(store: BaseStore, from: string, to: string, options: RenamePrefixOptions = {}): Promise<RenamedPrefix> {
+  const job = new Job("renamePrefix", store, options, ["dryRun", "onProgress"]);
+  job.check(isFolder(from) && isFolder(to), 'both prefixes must end with "/"');
+  const dryRun = Boolean(options.dryRun);
+  const progress = new Progress(options.onProgress);
+  const endedGrants: Grant[] = [];
+  const endedLinks: IssuedShareLink[] = [];
+  let endedHidden = 0;
+  for (let cursor = ""; ;) {
+    const callOptions = await job.step({ ignoresAbort: progress.hasMovedAll });
+    const step = await store.identity().folders(callOptions, (part, call) => part.renameStep(call, { from, to, dryRun, cursor }));
+    endedGrants.push(...step.endedGrants);
+    endedLinks.push(...step.endedLinks);
+    endedHidden += step.endedHidden;
+    progress.onTotal(step.total);
+    await inParallel(step.moves, async (move) => {
+      if (await tolerating(["not-found"], moveFile(job, move))) {
+        progress.onMoved();
+      } else {
+        progress.onGone(1);
+      }
+    });
+    cursor = step.cursor;
+    if (cursor === "") {
+      if (!dryRun && progress.left > 0) {
+        progress.onGone(progress.left);
+      }
+      return { moved: progress.total, remaining: step.remaining, endedGrants, endedLinks, endedHidden };
     }
-    options.onProgress?.({ moved, total });
-  });
-  await endLinks(job, from);
-  return { moved, remaining: (await objectsOf(job, from)).size, endedGrants: await grants.finish() };
-}
-
-async function moveFile(job: Job, grants: GrantMover, { source, target, copy }: Move): Promise<object> {
-  for (const grant of grants.onFile(source)) {
-    // A grant needs its file. The source stays until then, as the proof that the target is the file that was shared.
-    copy ??= await job.store.copy(source.key, target, { ...await job.step(), fromVersion: source.version, ifNoneMatch: "*" });
-    await grants.move(grant, grant.pinned ? copy : target);
   }
-  // A copy is written again, which restores its owner. If the source were only deleted, two opposite renames could delete both.
-  const condition = copy === undefined ? { ifMatch: null } : { ifMatch: copy.version, fromVersion: source.version };
-  return job.store.rename(source.key, target, { ...await job.step(), ...condition });
 }
 
-/** A link that stayed would open a later file or folder of the old name. */
-async function endLinks(job: Job, prefix: string): Promise<void> {
-  const { shares } = job.store;
-  const links = await tolerating(NO_SHARING, shares.listAll(prefix, await job.step())) ?? await tolerating(NO_SHARING, shares.list(prefix, await job.step()));
-  await inParallel(links ?? [], async ({ id }) => shares.revoke(id, await job.step()));
+/** Counts and reports the files. Others may add and delete some after the node has counted them. */
+class Progress {
+  readonly #listener: RenamePrefixOptions["onProgress"];
+  #isCounted = false;
+  #moved = 0;
+  left = 0;
+
+  constructor(listener: RenamePrefixOptions["onProgress"]) {
+    this.#listener = listener;
+  }
+
+  get total(): number {
+    return this.#moved + this.left;
+  }
+
+  get hasMovedAll(): boolean {
+    return this.#moved > 0 && this.left === 0;
+  }
+
+  onTotal(total: number | undefined): void {
+    if (total !== undefined && !this.#isCounted) {
+      this.#isCounted = true;
+      this.#report(total);
+    }
+  }
+
+  onMoved(): void {
+    this.#moved += 1;
+    this.#report(this.left - 1);
+  }
+
+  onGone(files: number): void {
+    this.#report(this.left - files);
+  }
+
+  #report(left: number): void {
+    this.left = Math.max(0, left);
+    this.#listener?.({ moved: this.#moved, total: this.total });
+  }
+}
+
+async function moveFile(job: Job, { from, to, fromVersion, toVersion }: FileMove): Promise<object> {
+  const condition = toVersion === "" ? { ifMatch: null } : { ifMatch: toVersion, fromVersion };
+  return job.store.rename(from, to, { ...await job.step(), ...condition });
 }
 
 /** Begins nothing after a failure, and rejects only when the rest have ended. */

@@ -3,8 +3,9 @@
 export { deleteBucket, listBuckets, putBucket } from "../bucket-calls.js";
 export { statusRequest } from "../cluster-status.js";
 export { copy } from "../copy.js";
-export { deletePrefix, stepOf } from "../delete-prefix.js";
+export { deletePrefix } from "../delete-prefix.js";
 export { find } from "../find.js";
-export { acceptGrant, createGrant, eachGrant, listGrants, revokeGrant, revokeGrantsUnder, whoami } from "../grant-calls.js";
+export { renameStep, unshare } from "../folder-calls.js";
+export { acceptGrant, createGrant, eachGrant, listGrants, revokeGrant, setGrantRole, whoami } from "../grant-calls.js";
 export { setMetadata, update } from "../update.js";
 export { usageRequest } from "../usage.js";

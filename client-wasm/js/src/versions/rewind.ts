@@ -1,8 +1,9 @@
 /** Versions.Rewind, page by page. A repeated page changes nothing more, so pages are retried like reads. */
 
-import { type CoreHandle, parse } from "../core-host.js";
-import { errorOf, type Fault } from "../errors.js";
+import type { CoreHandle } from "../core-host.js";
+import { errorOf } from "../errors.js";
 import { renewed } from "../limits.js";
+import { readDetail } from "../messages.js";
 import { encode, Message } from "../protobuf.js";
 import { run } from "../run.js";
 import type { RewindChange, RewindOptions, RewindResult } from "../version-types.js";
@@ -65,8 +66,5 @@ function changeOf(handle: CoreHandle, change: Message): RewindChange {
   if (action === "delete" || action === "gone") {
     return { key, action };
   }
-  // The core reads an ErrorDetail only as google.rpc.Status.details, in a google.protobuf.Any.
-  const status = encode([[3, encode([[2, change.repeated(4).at(-1) ?? ""]])]]);
-  const fault = handle.use((core) => core.statusError(status));
-  return { key, action: "fail", error: errorOf(fault === "" ? { code: "internal", message: "the node gave no reason" } : parse<Fault>(fault), { key }) };
+  return { key, action: "fail", error: errorOf(readDetail(handle, change.repeated(4).at(-1)), { key }) };
 }

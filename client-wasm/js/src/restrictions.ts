@@ -1,0 +1,49 @@
+/**
+ * Recognises unknown options that ask for less access, by the names that other storage clients use. Ignoring one would give more
+ * access than the caller meant. Patterns match names in lower case without separators.
+ */
+
+/** Options that restrict if they are set: by secret, time, count, audience and content. */
+const LIMITS = [
+  /passw|passcode|passphrase|^(pass|pwd|secret|pin|pincode)$/,
+  /expir|ttl(s|ms|seconds)?$|until|deadline|lifetime|duration|^(exp$|valid(?!at)|not(before|after)|(start|end)s?(at|on|date|time))/,
+  /^max(?!retr|attempt|size)|^limit|limit$|once$|onetime|singleuse|^(downloads|uses|views)$/,
+  /^(allowed|require|restrict|only|private|ip)|(allow|white)list|cidr|referr?er$|^(to|user|email|recipient|group|audience|domain|origin)s?$/,
+  /^(width|height|fit|quality|format|w|h|q|resize|transform|image|watermark|version|versionid|ifmatch|pinned)$|^strip|^(no|disable|block)download/,
+];
+/** Options that restrict if they are false. */
+const PERMISSIONS = /^(public|recursive|(allow|can)(download|read))/;
+/** The same two kinds, for access that can write. */
+const WRITE_LIMITS = /^(read|view)only|^maxsize|quota|contentlength|^(content|mime)?types?$|^accept$|ifnonematch/;
+const WRITE_PERMISSIONS = /^(allow|can)?(overwrite|upsert|replace|write|edit|upload|delete)$/;
+/** Options that list the rights to give. */
+const RIGHTS = /^(verb|method|action|permission|role)s?$/;
+const READING = /^(r|read|get|view|viewer)$/i;
+
+/** The message that refuses the first restriction in `options` that is not `known`. Undefined if there is none. */
+export function refusalOfRestriction(call: string, options: object, known: readonly string[], { canWrite = asksToWrite(options) } = {}): string | undefined {
+  const given: Record<string, unknown> = Object(options);
+  for (const name in given) {
+    if (!known.includes(name) && restricts(name.toLowerCase().replace(/[-_]/g, ""), given[name], canWrite)) {
+      return `${call} cannot restrict access by "${name}".`;
+    }
+  }
+  return undefined;
+}
+
+function asksToWrite({ role, verbs }: { role?: unknown; verbs?: unknown }): boolean {
+  return role === "editor" || !READING.test(String(verbs ?? "read"));
+}
+
+function restricts(name: string, value: unknown, canWrite: boolean): boolean {
+  if (value === undefined || value === null || value === "") {
+    return false;
+  }
+  if (value === false) {
+    return PERMISSIONS.test(name) || (canWrite && WRITE_PERMISSIONS.test(name));
+  }
+  if (RIGHTS.test(name)) {
+    return canWrite || !READING.test(String(value));
+  }
+  return LIMITS.some((pattern) => pattern.test(name)) || (canWrite && WRITE_LIMITS.test(name));
+}
