@@ -2,6 +2,7 @@
 
 import { objectUrl } from "./endpoints.js";
 import { needsOriginal } from "./picture-formats.js";
+import { refusalOfRestriction } from "./restrictions.js";
 import type { UrlOptions } from "./types.js";
 import type { Signer } from "./url-types.js";
 
@@ -69,6 +70,10 @@ export function signerLoader(signer: Pick<Signer, "url">, options: SignerLoaderO
   const { version = null, format = "auto", aspectRatio, contentType, animated } = options;
   if (typeof signer?.url !== "function") {
     throw new TypeError("signerLoader needs a signer: render the <Image> once useSigner has one");
+  }
+  const refusal = refusalOfRestriction("signerLoader", options, ["version", "format"]);
+  if (refusal !== undefined) {
+    throw new TypeError(refusal);
   }
   if (aspectRatio !== undefined && !(aspectRatio > 0 && Number.isFinite(aspectRatio))) {
     throw new TypeError(`signerLoader: aspectRatio must be a positive number, not ${aspectRatio}`);

@@ -19,6 +19,8 @@ import { check, shown, text } from "./words.js";
 
 /** The latest time that a Date can hold. */
 const NEVER_MS = 8.64e15;
+/** Far more than the clocks of working nodes differ, and far less than a window through a grant. */
+const CLOCK_SKEW_MS_MAX = 60_000;
 
 /** A CreateSignerResponse. */
 interface SigningKey {
@@ -46,8 +48,9 @@ export async function createSigner(client: Client, urls: ObjectUrls, prefix: str
     throwIfEnded(next);
     // An anonymous caller would go on as the user who has signed in since.
     const answer = before.grant === "" ? before : await fetchKey(next);
-    // Near the end of a window, a node whose clock is behind answers with the previous key.
-    current = answer.expiresMs < before.expiresMs ? before : answer;
+    // Near the end of a window, a node whose clock is behind answers with the previous key. Any other shorter term is real.
+    const isPrevious = answer.expiresMs < before.expiresMs && answer.renewInMs <= CLOCK_SKEW_MS_MAX;
+    current = isPrevious ? before : answer;
     return { changed: current.grant !== before.grant || hexOf(current.secret) !== hexOf(before.secret), dueInMs: answer.renewInMs };
   });
 
@@ -70,15 +73,16 @@ export async function createSigner(client: Client, urls: ObjectUrls, prefix: str
       return renewal.error;
     },
     url(object, given = {}) {
-      warnOfUnknown("url", given);
+      warnOfUnknown("signer.url", given);
       return sign(...resolved(object, given));
     },
     srcset(object, widths, given = {}) {
-      warnOfUnknown("srcset", given);
+      warnOfUnknown("signer.srcset", given);
       const [key, pinned] = resolved(object, given);
       return srcsetOf(widths, pinned, (each) => sign(key, each));
     },
-    folderUrl(folder) {
+    folderUrl(folder, given?: object) {
+      warnOfUnknown("signer.folderUrl", given ?? {});
       const token = tokenFor(folderOf(folder), ["", "folder", folder]);
       check(current.hasFolders, "folder URLs need cluster feature level 4: upgrade every node");
       return urls.ofFolder(folder, token && `${token}.${base64url(folder)}`);

@@ -8,7 +8,8 @@ import * as links from "./links.mjs";
 import { originals } from "./originals.mjs";
 import * as parts from "./parts.mjs";
 import * as pinned from "./pinned.mjs";
+import * as restrictions from "./restrictions.mjs";
 import * as signers from "./signers.mjs";
 import { killedNode } from "./video.mjs";
 
-describeScenarios("signers", deploy, { ...signers, ...links, ...pinned, ...grants, originals, ...parts, ...firstLoad, killedNode });
+describeScenarios("signers", deploy, { ...signers, ...links, ...pinned, ...grants, ...restrictions, originals, ...parts, ...firstLoad, killedNode });

@@ -22,7 +22,7 @@ import type {
   HookRequest,
   SavedHook,
 } from "./hook-types.js";
-import { keyFields } from "./key-request.js";
+import { checkKeyOptions, keyFields } from "./key-request.js";
 import { parseMetrics, type Sample } from "./metrics.js";
 import { issuersOf, keysOf, planOf, scrubOf, statusOf, uploadsOf } from "./replies.js";
 import type {
@@ -77,6 +77,7 @@ export class Admin {
 
   /** Also takes an entry of {@link listKeys} without its `id`, `accessKeyId` and `created`, unless `mc admin` manages that key. */
   async createKey(key: KeyRequest, options?: AdminCallOptions): Promise<CreatedKey> {
+    checkKeyOptions(options);
     const request = { requestId: requestId(), ...keyFields(key) };
     await this.#checkFeatureLevel(request, options);
     const reply = await this.#connection.call("change", Access.method.createKey, request, options);
@@ -85,6 +86,7 @@ export class Admin {
 
   /** Keeps an app's S3 credentials. Importing the same key again changes nothing. Needs feature level 3. */
   async importKey({ accessKeyId, secretAccessKey, ...key }: KeyImport, options?: AdminCallOptions): Promise<CreatedKey> {
+    checkKeyOptions(options);
     const request = { requestId: requestId(), ...keyFields(key), ...texts({ accessKeyId, secretAccessKey }) };
     await this.#checkFeatureLevel(request, options);
     const reply = await this.#connection.call("change", Access.method.importKey, request, options);

@@ -1,5 +1,6 @@
 /** The fields of the wire's CreateKeyRequest, from the argument of `Admin.createKey`, which may be the rest of a listed key. */
 
+import { refusalOfRestriction } from "../restrictions.js";
 import { list, texts, unixMs } from "./arguments.js";
 import { AdminError } from "./error.js";
 import type { AccessKey, KeyRequest, KeyScope } from "./types.js";
@@ -22,6 +23,12 @@ export function keyFields(key: KeyRequest & Pick<AccessKey, "policies" | "parent
   const [first = single, ...moreScopes] = scopes === undefined ? [] : scopesOf(scopes, isSingleGiven ? single : undefined);
   const expiresUnixMs = expires === undefined ? 0n : unixMs(expires, "expires");
   return { key: { ...texts({ name, role }), ...first }, expiresUnixMs, moreScopes };
+}
+
+/** Refuses a restriction that was put into the call's options instead of the key. */
+export function checkKeyOptions(options: object | undefined): void {
+  const refusal = refusalOfRestriction("the second argument", options ?? {}, [], { canWrite: true });
+  if (refusal !== undefined) throw new AdminError("invalid", `${refusal} A key's limits belong in the first.`);
 }
 
 /**
