@@ -5,6 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { bundle, require } from "./bundle.mjs";
+import { photo } from "./deployment.mjs";
 
 const VERBS = ["read", "list", "create", "replace", "delete", "share", "grant", "history", "purge"];
 
@@ -36,7 +37,7 @@ export const scenarios = {
     const { invitation } = await page.evaluate(async () => {
       await now.links.createFolder(ann.folder);
       await now.links.revoke((await now.links.create(key)).id);
-      await now.given.create(key, { to: { user: "cat" }, role: "viewer" });
+      await now.given.setRole((await now.given.create(key, { to: { user: "cat" }, role: "editor" })).id, "viewer");
       return now.given.invite(ann.folder, { role: "editor" });
     });
     await page.waitForFunction(() => now.given.grants.length === 2 && now.onFile.grants.length === 1 && now.links.links.length === 1);
@@ -67,6 +68,31 @@ export const scenarios = {
     });
     await page.getByText("cat: viewer").getByRole("button").click();
     await page.getByText("cat: viewer").waitFor({ state: "detached" });
+  },
+
+  async "shared-picture"(context) {
+    const { page, ann, name } = context;
+    const { admin } = await setUp(context);
+    const file = await admin.put(`${ann.folder}a.jpg`, await photo(), { contentType: "image/jpeg" });
+    const { id } = await admin.grants.create(file, { to: { user: `bob-${name}` }, role: "viewer" });
+    await page.evaluate(([id, file]) => {
+      globalThis.user = bob;
+      probe(() => ({
+        shared: usePicture(app.through(id), file, { width: 64 }),
+        refused: [
+          usePicture(app.through(id), key),
+          usePicture(app.through(id), file, { password: "x" }),
+          useSigner(app.through(id), file.key, { width: 64 }),
+        ].map(({ error }) => error?.code),
+      }));
+    }, [id, file]);
+    await page.waitForFunction(() => now.shared.src && now.refused.every(Boolean));
+    const seen = await page.evaluate(async () => {
+      const image = Object.assign(new Image(), { src: now.shared.src });
+      await image.decode();
+      return { width: image.naturalWidth, hadError: commits.some(({ shared }) => shared.error), refused: now.refused };
+    });
+    assert.deepEqual(seen, { width: 64, hadError: false, refused: ["forbidden", "invalid", "invalid"] });
   },
 
   async history(context) {

@@ -39,7 +39,7 @@ export interface SignerState {
 
 /** Options of `usePicture`. */
 export interface UsePictureOptions extends ImageOptions, UseSignerOptions {
-  /** The signer's prefix, all of which the user must be allowed to read. Default: the key up to its last `/`. */
+  /** The signer's prefix, all of which the user must be allowed to read. Default: the key's folder, or the key if that is forbidden. */
   readonly prefix?: string | undefined;
   /** The candidates of `srcSet`, in pixels. */
   readonly widths?: readonly number[] | undefined;

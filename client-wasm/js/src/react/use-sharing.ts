@@ -1,6 +1,6 @@
 /** `useGrants`, `useReceivedGrants` and `useShareLinks`. */
 
-import type { Grant } from "../grant-types.js";
+import type { Grant, Grants } from "../grant-types.js";
 import type { BaseStore } from "../store.js";
 import type { GrantsState, ReceivedGrantsState, ShareLinksState } from "./types.js";
 import { listHook, useList } from "./use-list.js";
@@ -10,7 +10,7 @@ const GIVEN = /* @__PURE__ */ listHook({
   topic: "grants",
   fetch: (store, prefix, call) => store.grants.list(prefix, call),
   show: ({ items }) => ({ grants: items }),
-  commands: ({ grants: { create, invite, revoke } }) => ({ create, invite, revoke }),
+  commands: ({ grants: { create, invite, setRole, revoke } }) => ({ create, invite, setRole, revoke }),
 });
 
 const RECEIVED = /* @__PURE__ */ listHook({
@@ -30,7 +30,7 @@ const LINKS = /* @__PURE__ */ listHook({
 });
 
 /** Who has access to the paths that begin with `prefix`. Needs the verb `grant` on it. */
-export function useGrants(store: BaseStore, prefix = ""): GrantsState {
+export function useGrants(store: BaseStore, prefix = ""): GrantsState & Pick<Grants, "setRole"> {
   return useList(GIVEN, store, prefix);
 }
 

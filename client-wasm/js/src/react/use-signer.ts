@@ -4,6 +4,7 @@ import { useCallback, useMemo } from "react";
 
 import type { StoreError } from "../errors.js";
 import { needsOriginal } from "../picture-formats.js";
+import { refusalOfRestriction } from "../restrictions.js";
 import type { BaseStore } from "../store.js";
 import type { ImageOptions, ObjectRef, Signer } from "../url-types.js";
 import { NO_SIGNER, SignerSource } from "./signer-source.js";
@@ -12,17 +13,12 @@ import type { PictureState, SignerState, UsePictureOptions, UseSignerOptions } f
 import { useSource } from "./use-source.js";
 import type { UserData } from "./user-data.js";
 
-const NOTHING: Source<SignerState> = { subscribe: () => () => undefined, getSnapshot: () => NO_SIGNER };
+const SIGNER_OPTIONS = ["expiresIn", "window"];
+const PICTURE_OPTIONS = [...SIGNER_OPTIONS, "version", "width", "height", "fit", "quality", "format"];
 
 /** A signer for the keys under `prefix`: one call, however many components use it. Without a prefix it does nothing. */
-export function useSigner(store: BaseStore, prefix: string | null | undefined, { expiresIn, window }: UseSignerOptions = {}): SignerState {
-  const open = useCallback((data: UserData): Source<SignerState> => {
-    if (prefix === null || prefix === undefined) {
-      return NOTHING;
-    }
-    return data.shared(JSON.stringify(["signer", prefix, expiresIn, window]), () => new SignerSource(store, prefix, { expiresIn, window }));
-  }, [store, prefix, expiresIn, window]);
-  return useSource(store, NO_SIGNER, open);
+export function useSigner(store: BaseStore, prefix: string | null | undefined, options: UseSignerOptions = {}): SignerState {
+  return useSharedSigner(store, prefix, options, refusalOfRestriction("useSigner", options, SIGNER_OPTIONS));
 }
 
 /** The `src` and `srcSet` of an `<img>`. Pass an ObjectInfo, so that the browser caches the picture without revalidating it. */
@@ -30,7 +26,11 @@ export function usePicture(store: BaseStore, object: ObjectRef | null | undefine
   const { prefix, widths, animated, expiresIn, window, ...image } = options;
   const key = typeof object === "string" ? object : object?.key;
   const folder = key === undefined ? undefined : prefix ?? key.slice(0, key.lastIndexOf("/") + 1);
-  const { signer, error } = useSigner(store, folder, { expiresIn, window });
+  const ofFolder = useSharedSigner(store, folder, { expiresIn, window }, refusalOfRestriction("usePicture", options, PICTURE_OPTIONS));
+  // The caller may read the file but not its folder, as through a file's grant.
+  const needsOwnSigner = prefix === undefined && ofFolder.error?.code === "forbidden";
+  const ofFile = useSharedSigner(store, needsOwnSigner ? key : undefined, { expiresIn, window });
+  const { signer, error } = needsOwnSigner ? ofFile : ofFolder;
   const isOriginal = needsOriginal(key ?? "", (object as { contentType?: string } | null | undefined)?.contentType, animated);
   // Callers pass new literals on every render, and each URL costs a MAC.
   const request = JSON.stringify([key, typeof object === "object" && object?.version, widths, image, isOriginal]);
@@ -45,6 +45,24 @@ export function usePicture(store: BaseStore, object: ObjectRef | null | undefine
       return { src: undefined, srcSet: undefined, error: invalid as StoreError };
     }
   }, [signer, error, request]);
+}
+
+/** With a `refusal`, it asks for no signer, and gives that message as its error. */
+function useSharedSigner(store: BaseStore, prefix: string | null | undefined, { expiresIn, window }: UseSignerOptions, refusal?: string): SignerState {
+  const open = useCallback((data: UserData): Source<SignerState> => {
+    if (prefix === null || prefix === undefined) {
+      return constant(NO_SIGNER);
+    }
+    if (refusal !== undefined) {
+      return constant({ signer: undefined, error: store.identity().errorOf({ code: "invalid", message: refusal }) });
+    }
+    return data.shared(JSON.stringify(["signer", prefix, expiresIn, window]), () => new SignerSource(store, prefix, { expiresIn, window }));
+  }, [store, prefix, expiresIn, window, refusal]);
+  return useSource(store, NO_SIGNER, open);
+}
+
+function constant(state: SignerState): Source<SignerState> {
+  return { subscribe: () => () => undefined, getSnapshot: () => state };
 }
 
 function urlsOf(signer: Signer, object: ObjectRef, widths?: readonly number[], image: ImageOptions = {}): Omit<PictureState, "error"> {
