@@ -48,7 +48,7 @@ export function Actions({ library, item, onMoved }: Props) {
       <Problem error={error} />
       {dialog === "rename" && (
         <NameDialog title="Rename" initial={name} onClose={close} onSave={(to) => rename(library, path, to).then(onMoved)}>
-          <p>{isFolder(path) && !grant ? "People keep their access, but links stop working." : "If it is shared on its own, that sharing stops working."}</p>
+          <p>{isFolder(path) ? "People keep their access, and links keep working." : "If it is shared on its own, that sharing stops working."}</p>
         </NameDialog>
       )}
       {dialog === "share" && (

@@ -35,11 +35,15 @@ export const mayEdit = ({ grant }: Library): boolean => grant?.role !== "viewer"
 export const folderHref = ({ grant }: Library, folder: string): string => hrefOf({ ...(grant && { grant: grant.id }), folder });
 
 export async function remove(library: Library, path: string): Promise<void> {
-  await unshare(library, path);
-  await (isFolder(path) ? library.store.deletePrefix(path) : library.store.delete(path));
+  if (isFolder(path)) {
+    await library.store.deletePrefix(path);
+  } else {
+    await unshareFile(library, path);
+    await library.store.delete(path);
+  }
 }
 
-/** Resolves to the new path. A folder keeps its grants. */
+/** Resolves to the new path. A folder keeps its grants and links. */
 export async function rename(library: Library, path: string, name: string): Promise<string> {
   const target = parentOf(path) + name + (isFolder(path) ? "/" : "");
   if (isFolder(path)) {
@@ -49,17 +53,17 @@ export async function rename(library: Library, path: string, name: string): Prom
     await renamePrefix(library.store, path, target);
   } else {
     await library.store.rename(path, target, { ifNoneMatch: "*" });
-    await unshare(library, path);
+    await unshareFile(library, path);
   }
   return target;
 }
 
-/** Links and grants outlive their files. Only the owner can end them. */
-async function unshare({ store, grant }: Library, path: string): Promise<void> {
+/** A single file's links and grants outlive it. Only the owner can end them. */
+async function unshareFile({ store, grant }: Library, path: string): Promise<void> {
   if (grant) return;
   const [links, grants] = await Promise.all([store.shares.list(path), store.grants.list(path)]);
   await Promise.all([
-    ...links.filter((link) => covers(path, link.key)).map(({ id }) => store.shares.revoke(id)),
-    ...grants.filter((given) => covers(path, given.path)).map(({ id }) => store.grants.revoke(id)),
+    ...links.filter((link) => link.key === path).map(({ id }) => store.shares.revoke(id)),
+    ...grants.filter((given) => given.path === path).map(({ id }) => store.grants.revoke(id)),
   ]);
 }

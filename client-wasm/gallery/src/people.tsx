@@ -1,6 +1,6 @@
-/** Who has access to a file or folder: gives, lists and revokes grants. */
+/** Who has access to a file or folder: gives, lists, changes and revokes grants. */
 
-import type { Grant, GrantRole, ObjectInfo } from "holdfast";
+import type { Grant, GrantRole, ObjectInfo, Recipient } from "holdfast";
 import { useGrants } from "holdfast/react";
 import { useState } from "react";
 
@@ -20,13 +20,19 @@ const KINDS = {
 export function People({ library: { store, root }, item }: { library: Library; item: ObjectInfo | string }) {
   const path = typeof item === "string" ? item : item.key;
   // From the root, because a grant on an enclosing folder gives access too.
-  const { grants, create, invite, revoke, error } = useGrants(store, root);
+  const { grants, create, invite, setRole: changeRole, revoke, error } = useGrants(store, root);
   const [kindName, setKindName] = useState<keyof typeof KINDS>("E-mail");
   const [who, setWho] = useState("");
   const [role, setRole] = useState<GrantRole>("viewer");
   const action = useAction();
   const kind = KINDS[kindName];
-  const add = () => (kind ? create(item, { to: kind.recipient(who.trim()), role }) : invite(item, { role })).then(() => setWho(""));
+  // Grants add up, so a second grant could not make an editor a viewer.
+  const shareWith = async (to: Recipient) => {
+    const existing = (await store.grants.list(path)).filter((grant) => isOn(grant, item) && isFor(grant, to));
+    if (existing.length === 0) await create(item, { to, role });
+    for (const { id } of existing) await changeRole(id, role);
+  };
+  const add = () => (kind ? shareWith(kind.recipient(who.trim())) : invite(item, { role })).then(() => setWho(""));
 
   return (
     <div className="people">
@@ -63,6 +69,18 @@ export function People({ library: { store, root }, item }: { library: Library; i
       </ul>
     </div>
   );
+}
+
+/** A grant that is pinned to a file's earlier content does not count. */
+function isOn({ path, pinned, pinnedHash }: Grant, item: ObjectInfo | string): boolean {
+  return typeof item === "string" ? path === item : path === item.key && (!pinned || pinnedHash === item.hash);
+}
+
+function isFor({ to, acceptedEmail }: Grant, recipient: Recipient): boolean {
+  if (to === null) return false;
+  if ("email" in recipient) return recipient.email.toLowerCase() === ("email" in to ? to.email : acceptedEmail)?.toLowerCase();
+  if ("user" in recipient) return "user" in to && to.user === recipient.user;
+  return "claim" in to && to.claim === recipient.claim && to.value === recipient.value;
 }
 
 function recipientText({ to, acceptedEmail }: Grant): string {

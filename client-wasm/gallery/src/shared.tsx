@@ -52,7 +52,9 @@ export function SharedItem({ own, id, folder }: { own: Library; id: string; fold
   const grant = grants.find((received) => received.id === id);
   if (grant === undefined) return loading || error ? <Problem error={error} /> : <NoAccess />;
   const library = { ...own, store: own.store.through(grant), root: grant.path, grant };
-  return isFolder(grant.path) ? <FolderView key={folder} library={library} folder={folder ?? grant.path} /> : <SharedFile library={library} />;
+  // After a rename the grant has a new path, while the address may still name the old one.
+  const shown = folder?.startsWith(grant.path) ? folder : grant.path;
+  return isFolder(grant.path) ? <FolderView key={shown} library={library} folder={shown} /> : <SharedFile library={library} />;
 }
 
 /** It takes a click, because mail scanners open links, and the wrong account may be signed in. */

@@ -138,10 +138,17 @@ describe("a team drive", { timeout: 300_000 }, () => {
     await button(alice, "Rename").click();
     await saveName(alice, "Iceland");
     await heading(alice, "Iceland");
-    await go(bob, "Shared with me");
-    await go(bob, "Iceland");
+    await heading(bob, "Iceland");
     await loaded(card(bob, "sand.jpg").locator("img"));
     await screenshot(bob, "shared-folder");
+  });
+
+  test("sharing again with an editor, as viewer, changes his role", async () => {
+    await button(alice, "Share").click();
+    await share(alice, "E-mail", "BOB@example.com", "Viewer");
+    assert.deepEqual(await alice.locator(".people li small").allTextContents(), ["Viewer"]);
+    await alice.keyboard.press("Escape");
+    await button(bob, "Upload").waitFor({ state: "detached" });
   });
 
   test("revoking closes the open folder, and ends its picture URLs", async () => {
