@@ -7,6 +7,7 @@ import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
 import { ISSUER, jwt, SECRET } from "./jwt.mjs";
 import { consoleUrl, initSecrets, startNode, until } from "./nodes.mjs";
+import { landscape } from "./pictures.mjs";
 
 const HOME = "users/ann/";
 const RULES = `[grants]
@@ -69,6 +70,15 @@ test("a team drive", async (t) => {
     assert.equal(await (await fetch(`${link}plan.txt`)).text(), "trip/plan.txt");
   });
 
+  await tab.step("a folder's link can be limited to a picture size", async () => {
+    await store.put(`${HOME}trip/hills.png`, new Uint8Array(await landscape(1, "png")), { contentType: "image/png" });
+    await tab.field("Opens").selectOption("800");
+    await tab.click("Create link");
+    await tab.sees("pictures up to 800 × 800 pixels");
+    const response = await fetch(`${await tab.field("Link").first().inputValue()}hills.png`);
+    assert.equal(new DataView(await response.arrayBuffer()).getUint32(16), 800, "the width in the PNG's header");
+  });
+
   await tab.step("a user shares with each kind of recipient, but not another's folder", async () => {
     await tab.click("Share with people", "link");
     const forms = { user: { User: "bob" }, email: { Address: "cat@example.com" }, group: { Claim: "teams", Group: "<b>red</b>" }, invitation: {} };
@@ -90,12 +100,27 @@ test("a team drive", async (t) => {
     await tab.confirm("Cancel");
   });
 
-  await tab.step("a renamed folder keeps its grants", async () => {
+  await tab.step("a grant's role changes", async () => {
+    await tab.click(`Change role of User bob on ${HOME}trip/`);
+    await tab.review("role");
+    await tab.confirm("Make editor");
+    await page.getByRole("row", { name: "User bob" }).getByText("Editor").waitFor();
+  });
+
+  await tab.step("a renamed folder keeps its sharing, and asks before it ends a version's link", async () => {
+    const { key, version } = await store.put(`${HOME}trip/draft.txt`, "");
+    await store.shares.create(key, { version });
     await home();
     await tab.field("Select trip").click();
     await tab.click("Rename");
     await tab.field("New path").fill(`${HOME}tour`);
-    await tab.confirm("Rename");
+    await tab.click("Rename");
+    await tab.sees("Sharing that will end for good: 1 link.");
+    assert.equal((await store.shares.list(`${HOME}trip/`)).length, 3);
+    await tab.review("rename-shared");
+    await tab.confirm("Rename anyway");
+    await tab.sees("Sharing that has ended: 1 link.");
+    assert.deepEqual((await store.shares.list("")).map((link) => link.key), Array(2).fill(`${HOME}tour/`));
     assert.deepEqual((await store.grants.list("")).map(({ path }) => path), Array(4).fill(`${HOME}tour/`));
     await tab.click("Sign out");
   });
@@ -122,11 +147,17 @@ test("a team drive", async (t) => {
     await assert.rejects(bob.through(id).get(`${HOME}tour/plan.txt`), { code: "forbidden" });
   });
 
-  await tab.step("deleting a folder revokes its grants", async () => {
+  await tab.step("deleting a selection ends its folders' sharing, and says so before and after", async () => {
+    await store.put(`${HOME}work/a.txt`, "");
+    await store.shares.create(`${HOME}work/a.txt`);
     await home();
-    await tab.field("Select tour").click();
+    for (const name of ["tour", "work", "circle.txt"]) await tab.field(`Select ${name}`).click();
     await tab.click("Delete");
+    await tab.sees("Sharing that will end for good: 3 grants and 3 links.");
+    await tab.review("delete-shared");
     await tab.confirm("Delete");
-    assert.deepEqual(await store.grants.list(""), []);
+    await tab.sees("Sharing that has ended: 3 grants and 3 links.");
+    await tab.review("ended-sharing");
+    assert.deepEqual([await store.grants.list(""), await store.shares.list("")], [[], []]);
   });
 });

@@ -1,11 +1,13 @@
+import { useQuery } from "@tanstack/react-query";
 import type { Store } from "holdfast";
+import { type EndedSharing, type Unshared, unshare } from "holdfast/folders";
 import { useRef, useState } from "react";
-import { revokeGrantsUnder } from "../grants/grants.js";
 import { type Undoable, undoableDelete } from "../history/undo-bar.js";
 import { isInTrash, useVersioning, type Versioning } from "../history/versioning.js";
 import { useSession } from "../session/session.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { plural } from "../ui/format.js";
+import { EndingNotice, endsAny } from "./ended-sharing.js";
 import { type Entry, keyOf } from "./entry.js";
 import { KeyList } from "./key-list.js";
 
@@ -28,20 +30,30 @@ interface Props {
   onDone(): void;
   /** Also called after an error or a stop, for the files deleted until then. */
   onUndoable(undoable: Undoable | undefined): void;
+  /** Called with all the sharing that has ended so far. */
+  onEnded(ended: readonly EndedSharing[]): void;
   onClose(): void;
 }
 
-export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onClose }: Props) {
+export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onEnded, onClose }: Props) {
   const { hasToken } = useSession();
   const folders = entries.filter((entry) => typeof entry === "string");
   const [progress, setProgress] = useState(0);
   const deleted = useRef<string[]>([]).current;
+  const ended = useRef<EndedSharing[]>([]).current;
   const query = useVersioning(store, prefix);
   const state = query.isFetching ? "pending" : query.isSuccess ? query.data : "error";
+  const endSharing = async (folder: string) => {
+    // Without a signal: the report needs the outcome.
+    const result = await unshare(store, folder);
+    ended.push(result);
+    onEnded([...ended]);
+    return result;
+  };
   const remove = async (signal: AbortSignal) => {
     const versioning = state === "pending" ? (await query.refetch({ cancelRefetch: false })).data : state;
     try {
-      for await (const keys of batchesOf(store, entries, signal)) {
+      for await (const keys of batchesOf(store, entries, endSharing, signal)) {
         signal.throwIfAborted();
         // Without the signal: an undo needs the outcome for every key.
         const results = await store.deleteMany(keys);
@@ -56,8 +68,6 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onClo
         onUndoable(isKept ? undoableDelete(store, deleted) : undefined);
       }
     }
-    // They would open a later folder of the same name.
-    for (const folder of hasToken ? folders : []) await revokeGrantsUnder(store, folder, signal);
     onDone();
   };
   return (
@@ -74,16 +84,42 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onClo
         {folders.length > 0 && "Folders are deleted with everything in them. "}
         {CONSEQUENCES[state]}
       </p>
-      {hasToken && folders.length > 0 && <small>Grants in these folders are revoked for good, if you may manage them.</small>}
+      {hasToken && folders.length > 0 && <SharingPreview store={store} folders={folders} />}
     </ActionDialog>
   );
 }
 
-/** The selected files, and then those in the selected folders. */
-async function* batchesOf(store: Store, entries: Entry[], signal: AbortSignal): AsyncGenerator<string[]> {
+function SharingPreview({ store, folders }: { store: Store; folders: string[] }) {
+  const { data, isPending } = useQuery({
+    queryKey: ["unshare", store.bucket, folders],
+    queryFn: async ({ signal }) => {
+      const results: Unshared[] = [];
+      for (const folder of folders) results.push(await unshare(store, folder, { dryRun: true, signal }));
+      return results;
+    },
+    gcTime: 0,
+  });
+  if (data === undefined) return <small>All grants and links in these folders end for good. {isPending ? "Looking for them…" : "They could not be listed."}</small>;
+  const keepsAny = data.some(({ kept }) => kept > 0);
+  return (
+    <>
+      <EndingNotice ended={data} />
+      {keepsAny && <small>Some sharing here ends only if all of its files can be deleted.</small>}
+      {!keepsAny && !data.some(endsAny) && <small>No grant or link will end.</small>}
+    </>
+  );
+}
+
+/** The selected files, and then those in the selected folders. Each folder's sharing ends as in `deletePrefix`, which tells no keys to undo. */
+async function* batchesOf(
+  store: Store, entries: Entry[], endSharing: (folder: string) => Promise<Unshared>, signal: AbortSignal,
+): AsyncGenerator<string[]> {
   const keys = entries.filter((entry) => typeof entry !== "string").map(keyOf);
   for (let at = 0; at < keys.length; at += BATCH_KEYS) yield keys.slice(at, at + BATCH_KEYS);
   for (const folder of entries.filter((entry) => typeof entry === "string")) {
+    signal.throwIfAborted();
+    const { kept } = await endSharing(folder);
     for await (const { objects } of store.list(folder, { signal, pageSize: BATCH_KEYS }).pages()) yield objects.map(keyOf);
+    if (kept > 0) await endSharing(folder);
   }
 }

@@ -1,6 +1,7 @@
 /** One folder of a bucket. It owns the search, the selection and the open dialog. */
 
 import type { ObjectInfo } from "holdfast";
+import type { EndedSharing } from "holdfast/folders";
 import { FolderOpen, FolderPlus, History, SearchX, Trash2 } from "lucide-react";
 import { type ReactNode, useMemo, useRef, useState } from "react";
 import { ArchiveDialog } from "../download/archive-dialog.js";
@@ -17,6 +18,7 @@ import { UploadButtons } from "../uploads/upload-buttons.js";
 import { Breadcrumbs } from "./breadcrumbs.js";
 import { DeleteDialog } from "./delete-dialog.js";
 import { Details } from "./details.js";
+import { EndedBar } from "./ended-sharing.js";
 import { type Entry, folderOf, keyOf } from "./entry.js";
 import { FileList } from "./file-list.js";
 import { FileTiles } from "./file-tiles.js";
@@ -37,6 +39,7 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
   const [dialog, setDialog] = useState<ReactNode>();
   // The serial number gives each new one a fresh bar.
   const [last, setLast] = useState<{ serial: number; undoable?: Undoable | undefined }>({ serial: 0 });
+  const [ended, onEnded] = useState<readonly EndedSharing[]>([]);
   const grid = useRef<HTMLDivElement>(null);
   const selected = useMemo(
     () => (selection.size > 0 ? entries.filter((entry) => selection.has(keyOf(entry))) : []),
@@ -52,8 +55,8 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
   };
   const onUndoable = (undoable?: Undoable) => setLast(({ serial }) => ({ serial: serial + 1, undoable }));
   const undoableModal = { ...modal, prefix, onUndoable };
-  const onDelete = (targets: Entry[]) => setDialog(<DeleteDialog {...undoableModal} entries={targets} onDone={onDone} />);
-  const onRename = (entry?: Entry) => entry && setDialog(<RenameDialog {...modal} entry={entry} onDone={onDone} />);
+  const onDelete = (targets: Entry[]) => setDialog(<DeleteDialog {...undoableModal} entries={targets} onDone={onDone} onEnded={onEnded} />);
+  const onRename = (entry?: Entry) => entry && setDialog(<RenameDialog {...modal} entry={entry} onDone={onDone} onEnded={onEnded} />);
   const onSelectAll = (isOn: boolean) => onSelection(new Set(isOn ? entries.map(keyOf) : []));
   const onArchive = () => setDialog(<ArchiveDialog {...modal} folder={folder} entries={selected} />);
   const onShare = (entry: Entry) => setDialog(<ShareDialog {...modal} entry={entry} />);
@@ -90,6 +93,7 @@ export function FolderView({ bucket, prefix }: { bucket: string; prefix: string 
       <ViewControls search={search} onSearch={setSearch} {...view} />
       <Interrupted store={store} />
       {last.undoable && <UndoBar key={last.serial} {...last.undoable} onClose={() => onUndoable()} />}
+      <EndedBar ended={ended} onClose={() => onEnded([])} />
       <div className="browser">
         <div className="card listing">
           {listing.note && <Notice tone="neutral">{listing.note}</Notice>}

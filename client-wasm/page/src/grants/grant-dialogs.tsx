@@ -1,4 +1,4 @@
-/** Creating and revoking a grant. */
+/** Creating, changing and revoking a grant. */
 
 import type { Grant, GrantRole, Store } from "holdfast";
 import { useState } from "react";
@@ -60,6 +60,21 @@ export function CreateGrantDialog({ store, path, onCreated, onClose }: Props & {
           : `An editor reads, writes and deletes ${isFolder ? "everything in the folder" : "any file of this name"}.`}
       </small>
       <Field label="Issuer" placeholder="Your own, or default" {...bind("issuer")} />
+    </ActionDialog>
+  );
+}
+
+export function RoleDialog({ store, grant, onClose }: Props & { grant: Grant }) {
+  const { queries } = useSession();
+  const role = grant.role === "viewer" ? "editor" : "viewer";
+  const change = async (signal: AbortSignal) => {
+    await store.grants.setRole(grant.id, role, { signal });
+    await queries.invalidateQueries({ queryKey: ["grants", store.bucket] });
+  };
+  return (
+    <ActionDialog title="Change this grant's role?" confirm={`Make ${role}`} action={change} onClose={onClose}>
+      <Facts facts={{ Path: grant.path, Recipient: recipientOf(grant), "Current role": ROLES[grant.role] }} />
+      <p>{role === "editor" ? "An editor also writes and deletes." : "A viewer only reads. Unfinished uploads through this grant are discarded."}</p>
     </ActionDialog>
   );
 }

@@ -12,7 +12,7 @@ import { formatDate, formatNumber, sentence } from "../ui/format.js";
 import { PageHeader, Table } from "../ui/layout.js";
 import { PrefixSearch } from "../ui/prefix-search.js";
 import { Empty, Loaded, Notice } from "../ui/states.js";
-import { CreateGrantDialog, RevokeGrantDialog } from "./grant-dialogs.js";
+import { CreateGrantDialog, RevokeGrantDialog, RoleDialog } from "./grant-dialogs.js";
 import { reachOf, recipientOf, useGrants } from "./grants.js";
 
 const ROWS_MAX = 200;
@@ -74,7 +74,11 @@ function BucketGrants({ bucket, prefix }: { bucket: string; prefix: string }) {
             {grants.length === 0 ? (
               <Empty icon={UserCheck} title="No grants" />
             ) : (
-              <GrantTable grants={grants.slice(0, ROWS_MAX)} onRevoke={(grant) => setDialog(<RevokeGrantDialog {...modal} grant={grant} />)} />
+              <GrantTable
+                grants={grants.slice(0, ROWS_MAX)}
+                onRole={(grant) => setDialog(<RoleDialog {...modal} grant={grant} />)}
+                onRevoke={(grant) => setDialog(<RevokeGrantDialog {...modal} grant={grant} />)}
+              />
             )}
             {prefix !== "" && <small>Grants on the folders above this prefix also give access, and are not shown.</small>}
           </>
@@ -85,7 +89,7 @@ function BucketGrants({ bucket, prefix }: { bucket: string; prefix: string }) {
   );
 }
 
-function GrantTable({ grants, onRevoke }: { grants: Grant[]; onRevoke(grant: Grant): void }) {
+function GrantTable({ grants, onRole, onRevoke }: { grants: Grant[]; onRole(grant: Grant): void; onRevoke(grant: Grant): void }) {
   return (
     <Table
       label="Grants"
@@ -124,9 +128,16 @@ function GrantTable({ grants, onRevoke }: { grants: Grant[]; onRevoke(grant: Gra
           </>
         ),
         actions: (grant) => (
-          <Button aria-label={`Revoke ${recipientOf(grant)} on ${grant.path}`} onClick={() => onRevoke(grant)}>
-            Revoke
-          </Button>
+          <div className="row wrap end">
+            {!grant.pinned && (
+              <Button aria-label={`Change role of ${recipientOf(grant)} on ${grant.path}`} onClick={() => onRole(grant)}>
+                Change role
+              </Button>
+            )}
+            <Button aria-label={`Revoke ${recipientOf(grant)} on ${grant.path}`} onClick={() => onRevoke(grant)}>
+              Revoke
+            </Button>
+          </div>
         ),
       }}
     />

@@ -1,11 +1,11 @@
 /** Creates and lists the share links of one file or folder. */
 
 import { useMutation } from "@tanstack/react-query";
-import type { ShareLink, Store } from "holdfast";
+import type { ImageOptions, ShareLink, Store } from "holdfast";
 import { Plus } from "lucide-react";
 import { useState } from "react";
 import { type Entry, keyOf } from "../files/entry.js";
-import { Button, Checkbox, CopyField, Form } from "../ui/controls.js";
+import { Button, Checkbox, CopyField, Form, Select } from "../ui/controls.js";
 import { codeOf } from "../ui/errors.js";
 import { formatDate, formatNumber } from "../ui/format.js";
 import { ErrorNotice, Loaded } from "../ui/states.js";
@@ -14,17 +14,22 @@ import { RevokeDialog } from "./revoke-dialog.js";
 import { reachOf, useLinks } from "./use-links.js";
 
 const LINKS_MAX = 50;
+/** A folder link's choices, by the pixels of a picture's longer side. */
+const SIZES = ["", "800", "1600", "2048"];
+const SIZE_LABELS = Object.fromEntries(SIZES.map((size) => [size, size ? `Only pictures, up to ${size} pixels` : "All files, as originals"]));
 
 export function ObjectLinks({ store, entry }: { store: Store; entry: Entry }) {
   const [lifetime, setLifetime] = useState("");
   const [list, setList] = useState(true);
+  const [size, setSize] = useState("");
   const [follows, setFollows] = useState(false);
   const [revoking, setRevoking] = useState<ShareLink>();
   const query = useLinks(store, keyOf(entry));
   const create = useMutation({
     mutationFn: async () => {
       const expiresIn = lifetime || undefined;
-      if (typeof entry === "string") await store.shares.createFolder(entry, { list, expiresIn });
+      const image: ImageOptions = size ? { width: Number(size), height: Number(size), fit: "contain" } : {};
+      if (typeof entry === "string") await store.shares.createFolder(entry, { list, expiresIn, ...image });
       else await store.shares.create(follows ? entry.key : entry, { expiresIn });
       await query.refetch();
     },
@@ -33,6 +38,7 @@ export function ObjectLinks({ store, entry }: { store: Store; entry: Entry }) {
     <>
       <Form onSubmit={() => create.mutate()}>
         <LifetimeSelect value={lifetime} onValue={setLifetime} />
+        {typeof entry === "string" && <Select label="Opens" value={size} options={SIZES} labels={SIZE_LABELS} onValue={setSize} />}
         <div className="row wrap spread">
           {typeof entry === "string" ? (
             <Checkbox label="Show a list of its files" checked={list} onValue={setList} />

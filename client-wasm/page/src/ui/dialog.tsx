@@ -41,6 +41,9 @@ export function InfoDialog({ title, onClose, children }: DialogProps) {
   );
 }
 
+/** The result of an action that needs another confirmation. */
+export const STAY_OPEN = Symbol("stay open");
+
 interface ActionDialogProps extends DialogProps {
   confirm: string;
   /** Default: "Cancel" until the action starts, then "Close", because its effects stay. */
@@ -75,7 +78,7 @@ export function ActionDialog({
   });
   return (
     <Dialog title={title} onClose={onClose}>
-      <Form onSubmit={() => run.mutate(undefined, { onSuccess: onClose })}>
+      <Form onSubmit={() => run.mutate(undefined, { onSuccess: (result) => result !== STAY_OPEN && onClose() })}>
         {children}
         {progress && (
           <Notice tone="neutral">
