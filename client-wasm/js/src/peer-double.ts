@@ -151,7 +151,7 @@ export class NodeDouble {
     if (this.mode === "hangs") {
       return new Promise(() => undefined);
     }
-    const method = path.replace(/^.*\.(Objects|Cluster)\/|^.*\.(?=Chunks\/)/, "");
+    const method = path.replace(/^.*\.(Objects|Cluster)\/|^.*\.(?=(Chunks|Folders)\/)/, "");
     if (method === "Topology") {
       return this.mode === "knows-nobody"
         ? this.#fail({ status: 14, code: "unavailable", message: "this node has no layout yet" })
@@ -283,7 +283,7 @@ export class NodeDouble {
         return this.#chunks(method, fields);
       case "Status":
         return this.#status();
-      case "Unshare":
+      case "Folders/Unshare":
         return number(2, 0);
       case "Outcome":
         return Buffer.concat([number(1, 1), bytes(2, "1-1-1-a")]);
