@@ -7,7 +7,7 @@ use prost::Message as _;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = [
         "objects", "chunks", "streams", "cluster", "access", "watch", "usage", "shares", "versions", "hooks",
-        "grants", "search", "peer",
+        "grants", "folders", "search", "peer",
     ]
     .map(|name| format!("proto/holdfast/v1/{name}.proto"));
     for file in &files {
