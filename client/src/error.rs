@@ -123,7 +123,13 @@ impl Error {
             Some(last) => Cow::Owned(format!("{what} (last: {})", last.message())),
             None => Cow::Borrowed(what),
         };
-        let mut error = Self::from(CoreError { code: failure.code(), message, tombstone: None, quota: None });
+        let mut error = Self::from(CoreError {
+            code: failure.code(),
+            message,
+            tombstone: None,
+            quota: None,
+            reason: None,
+        });
         error.0.is_unsent = failure == Failure::Unavailable;
         error.caused_by(last)
     }

@@ -129,6 +129,22 @@ pub struct Error {
     pub tombstone: Option<Box<Version>>,
     /// Of [`Code::QuotaExceeded`]: the quota that refused the write. Older nodes do not tell.
     pub quota: Option<Box<QuotaUse>>,
+    /// Why access was refused, for the node's front ends. It is not sent to clients.
+    pub reason: Option<Reason>,
+}
+
+/// A cause that front ends report differently from others with its [`Code`]. A message cannot tell: it may hold a user's text.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum Reason {
+    /// The token, link, grant or key has expired.
+    Expired,
+    /// The link or grant was revoked, or the key or issuer behind it.
+    Revoked,
+    /// The token has none of the known forms.
+    UnknownToken,
+    /// The caller may read the picture, but not in this size.
+    PictureSize,
 }
 
 /// A quota, and how much of it is used.
@@ -144,17 +160,23 @@ pub struct QuotaUse {
 impl Error {
     /// With a fixed sentence.
     pub const fn new(code: Code, message: &'static str) -> Self {
-        Self { code, message: Cow::Borrowed(message), tombstone: None, quota: None }
+        Self { code, message: Cow::Borrowed(message), tombstone: None, quota: None, reason: None }
     }
 
     /// With a sentence made at run time.
     pub const fn owned(code: Code, message: String) -> Self {
-        Self { code, message: Cow::Owned(message), tombstone: None, quota: None }
+        Self { code, message: Cow::Owned(message), tombstone: None, quota: None, reason: None }
     }
 
     /// The refusal of a key without an object; `tombstone` as in the field.
     pub fn not_found(tombstone: Option<Version>) -> Self {
         Self::new(Code::NotFound, "there is no such object").with_tombstone(tombstone)
+    }
+
+    /// The same error, with its reason.
+    #[must_use]
+    pub fn because(self, reason: Reason) -> Self {
+        Self { reason: Some(reason), ..self }
     }
 
     /// The same, refused by this quota.
@@ -178,6 +200,6 @@ impl core::error::Error for Error {}
 
 impl From<Invalid> for Error {
     fn from(invalid: Invalid) -> Self {
-        Self { code: Code::Invalid, message: invalid.0, tombstone: None, quota: None }
+        Self { code: Code::Invalid, message: invalid.0, tombstone: None, quota: None, reason: None }
     }
 }

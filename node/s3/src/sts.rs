@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::access::Caller;
-use holdfast_core::error::{Code, Error};
+use holdfast_core::error::{Code, Error, Reason};
 use http::StatusCode;
 use node_objects::{ObjectApi, RequestContext, TemporaryKey};
 use s3s::{HttpResponse, S3Error, S3ErrorCode, S3Result, s3_error};
@@ -86,7 +86,7 @@ pub(crate) fn error(code: &str, message: &str, request_id: &str) -> String {
 
 fn refusal(error: Error) -> S3Error {
     match error.code {
-        Code::Unauthenticated if error.message.contains("expired") => {
+        Code::Unauthenticated if error.reason == Some(Reason::Expired) => {
             bad("ExpiredTokenException", error.message)
         }
         Code::Unauthenticated => bad("InvalidIdentityToken", error.message),

@@ -1,7 +1,7 @@
 //! Verifies a user's JWT, with jsonwebtoken over ring.
 
 use holdfast_core::access::Claims;
-use holdfast_core::error::Error;
+use holdfast_core::error::{Error, Reason};
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::signature::Verifier;
@@ -60,7 +60,7 @@ pub fn verify_jwt(
     let expires_unix_ms =
         claims.get("exp").and_then(in_ms).ok_or_else(|| unauthenticated("the token lacks the claim exp"))?;
     if expires_unix_ms <= unix_ms {
-        return Err(unauthenticated("the token has expired"));
+        return Err(unauthenticated("the token has expired").because(Reason::Expired));
     }
     if claims.get("nbf").is_some_and(|nbf| in_ms(nbf).is_none_or(|nbf| nbf > unix_ms + NOT_BEFORE_LEEWAY_MS))
     {

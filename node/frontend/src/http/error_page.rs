@@ -1,6 +1,6 @@
 //! An error as a page, for a person who has followed a link to an object.
 
-use holdfast_core::error::{Code, Error};
+use holdfast_core::error::{Code, Error, Reason};
 use http::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderValue, Method, Request, Response};
 use http_body_util::Full;
@@ -58,13 +58,9 @@ pub(super) fn escaped(text: &str) -> String {
 fn page(error: &Error) -> (&'static str, String) {
     const ASK: &str = "Ask the person who sent it for a new one.";
     let (title, advice) = match error.code {
-        Code::Unauthenticated | Code::Forbidden if error.message.ends_with("has expired") => {
-            ("This link has expired", ASK)
-        }
-        Code::Unauthenticated | Code::Forbidden if error.message.ends_with("was revoked") => {
-            ("This link was withdrawn", ASK)
-        }
-        Code::Forbidden if error.message.contains("image_sizes") => {
+        _ if error.reason == Some(Reason::Expired) => ("This link has expired", ASK),
+        _ if error.reason == Some(Reason::Revoked) => ("This link was withdrawn", ASK),
+        _ if error.reason == Some(Reason::PictureSize) => {
             ("This picture size is not available", "Open the link as you received it.")
         }
         Code::Unauthenticated | Code::Forbidden => {

@@ -6,6 +6,7 @@ mod v4;
 
 use std::time::Duration;
 
+use holdfast_core::error::Reason;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, Uri, request};
 use node_objects::{ObjectApi, Principal, S3Key};
@@ -108,7 +109,7 @@ impl Verifier<'_> {
         let key = self.api.s3_key_for(id, self.sender).await.or_s3()?;
         if let (None, Some(token)) = (&key, self.session_token) {
             return self.api.session_key(id, token).map_err(|error| {
-                let code = if error.message.ends_with("has expired") {
+                let code = if error.reason == Some(Reason::Expired) {
                     S3ErrorCode::ExpiredToken
                 } else {
                     S3ErrorCode::InvalidToken
