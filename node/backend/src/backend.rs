@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::pin::pin;
 use std::sync::Arc;
 
 use holdfast_core::error::Error;
@@ -14,131 +13,92 @@ use holdfast_core::record::Record;
 use holdfast_core::versions::Changed;
 use holdfast_proto::v1;
 use node_env::Ambient;
-use node_replication::{
-    ChangeFeed, EventStore, NewChunk, NewObject, OutcomeAnswer, UsageReader, VersionStore, Write,
-};
+use node_replication::{ChangeFeed, EventStore, NewChunk, OutcomeAnswer, UsageReader, VersionStore, Write};
 use node_storage::uploads::Part;
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
 
-use crate::backend_call::call;
-use crate::operations::Operations;
-use crate::request::object_of;
-
-/// Declares the trait, and passes the listed calls on to those of the same name.
-macro_rules! backend {
-    (
-        timed { $(fn $call:ident($($argument:ident: $type:ty),*) -> $answer:ty;)* }
-        operations { $(fn $get:ident($($parameter:ident: $of:ty),*) -> $value:ty;)* }
-        extensions { $(fn $extension:ident($($input:ident: $kind:ty),*) $(-> $output:ty)?;)* }
-    ) => {
-        /// Carries out calls for any caller. They are documented at [`Operations`] and [`crate::operations::Extensions`].
-        #[async_trait::async_trait]
-        pub trait Backend: Send + Sync {
-            /// Every put, delete and change of versions. A delete of nothing errors with `NotFound`.
-            async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error>;
-            async fn copy_chunk(&self, from: (&LargeBody, u64), to: (&ObjectName, UploadId, u64)) -> Option<Hash>;
-            /// Seals an upload made of these parts, without copying them. `None`: the caller must copy.
-            async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
-            /// An operator's check of the cluster. `None`: this backend cannot check.
-            async fn check(&self, check: &v1::Check) -> Result<Option<v1::CheckResult>, Error>;
-            /// This node's clock and randomness.
-            fn ambient(&self) -> &Arc<dyn Ambient>;
-            $(async fn $call(&self, $($argument: $type),*) -> $answer;)*
-            $(fn $get(&self, $($parameter: $of),*) -> $value;)*
-            $(fn $extension(&self, $($input: $kind),*) $(-> $output)?;)*
-        }
-
-        #[async_trait::async_trait]
-        impl<O: Operations> Backend for Adapter<O> {
-            async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error> {
-                let kind = if !write.is_plain() { "change" } else { write.object().map_or("delete", |_| "put") };
-                let mut written = match self.0.engine() {
-                    Some(engine) => engine.write(name, write, deadline),
-                    None => Box::pin(write_released(&self.0, name.clone(), write, deadline)),
-                };
-                call(kind, written.as_mut()).await
-            }
-            async fn copy_chunk(&self, from: (&LargeBody, u64), to: (&ObjectName, UploadId, u64)) -> Option<Hash> {
-                self.0.extensions().copy_chunk(from, to.0, to.1, to.2).await
-            }
-            async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {
-                self.0.engine()?.join(name, upload, parts).await
-            }
-            async fn check(&self, check: &v1::Check) -> Result<Option<v1::CheckResult>, Error> {
-                let Some(engine) = self.0.engine() else { return Ok(None) };
-                engine.check(check).await
-            }
-            fn ambient(&self) -> &Arc<dyn Ambient> {
-                &self.1
-            }
-            $(async fn $call(&self, $($argument: $type),*) -> $answer {
-                call(stringify!($call), pin!(self.0.$call($($argument),*))).await
-            })*
-            $(fn $get(&self, $($parameter: $of),*) -> $value { self.0.$get($($parameter),*) })*
-            $(fn $extension(&self, $($input: $kind),*) $(-> $output)? { self.0.extensions().$extension($($input),*) })*
-        }
-    };
-}
-
-backend! {
-    timed {
-        fn get(name: ObjectName, deadline: Instant) -> Result<Record, Error>;
-        fn head(name: ObjectName, deadline: Instant) -> Result<Record, Error>;
-        fn list(query: Query, deadline: Instant) -> Result<Listing, Error>;
-        fn outcome(name: ObjectName, op: OpId, deadline: Instant) -> Result<OutcomeAnswer, Error>;
-        fn write_chunk(name: ObjectName, upload: UploadId, chunk: NewChunk, deadline: Instant) -> Result<Hash, Error>;
-        fn uploaded(name: ObjectName, upload: UploadId, deadline: Instant) -> Result<Vec<Range<u64>>, Error>;
-        fn abort(name: ObjectName, upload: UploadId, deadline: Instant) -> Result<(), Error>;
-        fn read_chunk(body: &LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error>;
-        fn buckets(deadline: Instant) -> Result<BTreeSet<BucketName>, Error>;
-        fn status(with_places: bool) -> v1::StatusResponse;
-        fn scrub(request: u64) -> Result<v1::ScrubResponse, Error>;
-        fn change_layout(change: v1::ChangeLayoutRequest) -> Result<v1::ChangeLayoutResponse, Error>;
-    }
-    operations {
-        fn replicas(name: &ObjectName) -> Vec<NodeId>;
-        fn topology() -> Option<v1::TopologyResponse>;
-        fn check_headers(headers: &BTreeMap<String, String>) -> Result<(), Error>;
-        fn ready() -> Result<(), Error>;
-        fn life() -> u64;
-        fn changes() -> Option<Arc<ChangeFeed>>;
-    }
-    extensions {
-        fn feature_level() -> FeatureLevel;
-        fn is_encrypted() -> bool;
-        fn cluster_id() -> u64;
-        fn tombstone_expiry_ms() -> u64;
-        fn has_quorums(is_leaving: bool) -> bool;
-        fn advertises(origin: &str) -> bool;
-        fn advertises_host(host: &str) -> bool;
-        fn usage() -> Option<Arc<UsageReader>>;
-        fn versions() -> Option<Arc<VersionStore>>;
-        fn events() -> Option<Arc<EventStore>>;
-        fn hold(body: &LargeBody);
-    }
-}
-
-/// The backend over these operations.
-pub fn backend_of(operations: impl Operations, ambient: Arc<dyn Ambient>) -> Arc<dyn Backend> {
-    Arc::new(Adapter(operations, ambient))
-}
-
-struct Adapter<O>(O, Arc<dyn Ambient>);
-
-/// A released program's backend has one call for each kind of write.
-async fn write_released(
-    to: &impl Operations,
-    name: ObjectName,
-    write: Write,
-    deadline: Instant,
-) -> Result<Changed, Error> {
-    if !write.is_plain() {
-        return to.extensions().change(name, write.mutation, write.change, write.notice, deadline).await;
-    }
-    let Some(object) = write.object() else {
-        return to.delete(name, write.mutation, deadline).await?.into_written();
-    };
-    let record = to.put(name, write.mutation, NewObject::of(object), deadline).await?;
-    Ok(Changed::of(record.version, object_of(&record)?))
+/// Carries out calls for any caller. The engine implements it, and a new call goes here.
+#[async_trait::async_trait]
+pub trait Backend: Send + Sync {
+    /// Every put, delete and change of versions. A delete of nothing errors with `NotFound`.
+    async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error>;
+    /// Has the target's replicas copy a chunk that they hold. `None`: the caller must read and write the bytes.
+    async fn copy_chunk(&self, from: (&LargeBody, u64), to: (&ObjectName, UploadId, u64)) -> Option<Hash>;
+    /// Seals an upload made of these parts, without copying them. `None`: the caller must copy.
+    async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
+    /// An operator's check of the cluster. `None`: this backend cannot check.
+    async fn check(&self, check: &v1::Check) -> Result<Option<v1::CheckResult>, Error>;
+    /// This node's clock and randomness.
+    fn ambient(&self) -> &Arc<dyn Ambient>;
+    /// The whole object, linearizable.
+    async fn get(&self, name: ObjectName, deadline: Instant) -> Result<Record, Error>;
+    /// The object without its body, linearizable.
+    async fn head(&self, name: ObjectName, deadline: Instant) -> Result<Record, Error>;
+    /// One page of a listing.
+    async fn list(&self, query: Query, deadline: Instant) -> Result<Listing, Error>;
+    /// Settles what became of `op`.
+    async fn outcome(&self, name: ObjectName, op: OpId, deadline: Instant) -> Result<OutcomeAnswer, Error>;
+    /// Stores a chunk of an upload on a majority, not yet durably. Answers its hash.
+    async fn write_chunk(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        chunk: NewChunk,
+        deadline: Instant,
+    ) -> Result<Hash, Error>;
+    /// The chunks of an upload that a majority has.
+    async fn uploaded(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        deadline: Instant,
+    ) -> Result<Vec<Range<u64>>, Error>;
+    /// Frees an upload's space, unless it has become an object.
+    async fn abort(&self, name: ObjectName, upload: UploadId, deadline: Instant) -> Result<(), Error>;
+    /// One verified chunk of a large object.
+    async fn read_chunk(&self, body: &LargeBody, index: u64, deadline: Instant) -> Result<Proved, Error>;
+    /// The buckets that have a record, perhaps only a tombstone.
+    async fn buckets(&self, deadline: Instant) -> Result<BTreeSet<BucketName>, Error>;
+    /// Answers `Cluster.Status`.
+    async fn status(&self, with_places: bool) -> v1::StatusResponse;
+    /// Answers `Cluster.Scrub`.
+    async fn scrub(&self, request: u64) -> Result<v1::ScrubResponse, Error>;
+    /// Answers `Cluster.ChangeLayout`.
+    async fn change_layout(&self, change: v1::ChangeLayoutRequest)
+    -> Result<v1::ChangeLayoutResponse, Error>;
+    /// The replicas of a name's partition, preferred leader first.
+    fn replicas(&self, name: &ObjectName) -> Vec<NodeId>;
+    /// Answers `Cluster.Topology`, once there is a layout.
+    fn topology(&self) -> Option<v1::TopologyResponse>;
+    /// Errors unless every node would keep these headers.
+    fn check_headers(&self, headers: &BTreeMap<String, String>) -> Result<(), Error>;
+    /// Errors unless this node has a layout and a working store.
+    fn ready(&self) -> Result<(), Error>;
+    /// This process's incarnation.
+    fn life(&self) -> u64;
+    /// The source of hints for watches. `None`: nothing can be watched.
+    fn changes(&self) -> Option<Arc<ChangeFeed>>;
+    /// The cluster's feature level.
+    fn feature_level(&self) -> FeatureLevel;
+    /// Whether every member's data folder is encrypted.
+    fn is_encrypted(&self) -> bool;
+    /// Tells this cluster from another with its name.
+    fn cluster_id(&self) -> u64;
+    /// How long a deleted key leaves a record, at least.
+    fn tombstone_expiry_ms(&self) -> u64;
+    /// Whether every partition has a majority of registered nodes, not counting this one if it `is_leaving`.
+    fn has_quorums(&self, is_leaving: bool) -> bool;
+    /// Whether some node advertises a URL of this origin, and so serves the console there.
+    fn advertises(&self, origin: &str) -> bool;
+    /// Whether a node's client URL has this host name.
+    fn advertises_host(&self, host: &str) -> bool;
+    /// The usage counters. `None`: there are none, and prefixes are counted by listing them.
+    fn usage(&self) -> Option<Arc<UsageReader>>;
+    /// The reader of old versions. `None`: there are none.
+    fn versions(&self) -> Option<Arc<VersionStore>>;
+    /// The events of writes. `None`: there are none.
+    fn events(&self) -> Option<Arc<EventStore>>;
+    /// Keeps a body for another 30 s if its object is replaced.
+    fn hold(&self, body: &LargeBody);
 }

@@ -6,10 +6,11 @@ use holdfast_core::error::{Code, Error};
 use holdfast_proto::v1;
 use node_env::buggify::{self, Mishap};
 use node_env::trail::{Stage, timed};
+use node_replication::Write;
 use tokio::time::sleep;
 
 /// What a call answers.
-pub(crate) trait Answer: Sized {
+pub trait Answer: Sized {
     /// `None`: it cannot fail.
     fn failed(_code: Code) -> Option<Self> {
         None
@@ -24,10 +25,12 @@ impl<T> Answer for Result<T, Error> {
     }
 }
 
-pub(crate) async fn call<T: Answer>(
-    kind: &'static str,
-    call: Pin<&mut (dyn Future<Output = T> + Send + '_)>,
-) -> T {
+/// The name of a write in traces and simulated faults.
+pub fn kind_of(write: &Write) -> &'static str {
+    if write.is_plain() { write.object().map_or("delete", |_| "put") } else { "change" }
+}
+
+pub async fn call<T: Answer>(kind: &'static str, call: Pin<&mut (dyn Future<Output = T> + Send + '_)>) -> T {
     match buggify::mishap(kind) {
         None => timed(Stage::Storage, kind, call).await,
         Some(mishap) => Box::pin(disturbed(kind, mishap, call)).await,

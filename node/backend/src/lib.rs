@@ -4,12 +4,12 @@
 #![allow(missing_docs, reason = "most items are public only for the crates beside this one")]
 
 pub mod backend;
-mod backend_call;
+pub mod backend_call;
 pub mod cache;
 pub mod deadline;
 pub mod media_type;
-pub mod operations;
 pub mod page_token;
+pub mod released;
 pub mod request;
-mod system_rows;
+pub mod system_rows;
 pub mod writer;

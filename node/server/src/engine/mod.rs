@@ -1,7 +1,8 @@
 //! Wires a node's cluster view, replication and maintenance workers together, and admits operations to them.
 
-mod operations;
+mod backend;
 mod readiness;
+mod released;
 mod write;
 
 use std::collections::BTreeMap;

@@ -8,8 +8,9 @@ use holdfast_core::ids::ObjectName;
 use holdfast_core::sometimes;
 use holdfast_core::term::Version;
 use holdfast_core::versions::{Changed, VersionId};
+use node_backend::backend::Backend as _;
 use node_env::tasks;
-use node_objects::{DEADLINE_DEFAULT, Extensions as _, LargeBody, Mutation};
+use node_objects::{DEADLINE_DEFAULT, LargeBody, Mutation};
 use node_replication::Write;
 use tokio::time::{Instant, timeout};
 

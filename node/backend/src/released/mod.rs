@@ -1,6 +1,7 @@
-//! The traits that a [`Backend`](crate::backend::Backend) is made from. The engine implements them; front-end tests use an in-memory store.
-//!
-//! [`Operations`] and [`Extensions`] are released, so their calls are fixed. A new call goes on [`EngineCalls`].
+//! The released traits with which a program supplies its own backend. They are frozen, and a node does not use them: a new call goes on
+//! [`Backend`](crate::backend::Backend).
+
+mod adapter;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -23,6 +24,8 @@ use node_replication::{
 use node_storage::uploads::Part;
 use node_storage::{LargeBody, Proved};
 use tokio::time::Instant;
+
+pub use adapter::backend_of;
 
 /// The calls that [`Operations`] lacks. Each has a default, for backends that were written before it.
 pub trait Extensions: Send + Sync {
@@ -110,10 +113,6 @@ pub trait Extensions: Send + Sync {
 #[doc(hidden)]
 #[async_trait::async_trait]
 pub trait EngineCalls: Send + Sync {
-    /// `None`: this backend cannot check.
-    async fn check(&self, _check: &v1::Check) -> Result<Option<v1::CheckResult>, Error> {
-        Ok(None)
-    }
     async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
     async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error>;
 }
@@ -147,29 +146,87 @@ macro_rules! with_operations {
             fn life() -> u64;
             fn changes() -> Option<Arc<ChangeFeed>> { None };
             fn extensions() -> &dyn Extensions { &() };
-            fn engine() -> Option<&dyn $crate::operations::EngineCalls> { None };
+            fn engine() -> Option<&dyn $crate::released::EngineCalls> { None };
         }
     };
 }
 
-/// One method of [`Operations`], with or without a default.
-macro_rules! method {
-    ([$($signature:tt)*]) => { $($signature)*; };
-    ([$($signature:tt)*] $default:block) => { $($signature)* $default };
+/// The engine's operations. Each is documented at the method of its name of `node::engine::Engine`.
+pub trait Operations: Clone + Send + Sync + 'static {
+    fn put(
+        &self,
+        name: ObjectName,
+        mutation: Mutation,
+        object: NewObject,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Record, Error>> + Send;
+    fn delete(
+        &self,
+        name: ObjectName,
+        mutation: Mutation,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Deleted, Error>> + Send;
+    fn get(&self, name: ObjectName, deadline: Instant) -> impl Future<Output = Result<Record, Error>> + Send;
+    fn head(&self, name: ObjectName, deadline: Instant)
+    -> impl Future<Output = Result<Record, Error>> + Send;
+    fn list(&self, query: Query, deadline: Instant) -> impl Future<Output = Result<Listing, Error>> + Send;
+    fn outcome(
+        &self,
+        name: ObjectName,
+        op: OpId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<OutcomeAnswer, Error>> + Send;
+    fn write_chunk(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        chunk: NewChunk,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Hash, Error>> + Send;
+    fn uploaded(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Vec<Range<u64>>, Error>> + Send;
+    fn abort(
+        &self,
+        name: ObjectName,
+        upload: UploadId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), Error>> + Send;
+    fn read_chunk(
+        &self,
+        body: &LargeBody,
+        index: u64,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Proved, Error>> + Send;
+    fn buckets(
+        &self,
+        _deadline: Instant,
+    ) -> impl Future<Output = Result<BTreeSet<BucketName>, Error>> + Send {
+        ready(Ok(BTreeSet::new()))
+    }
+    fn status(&self, with_places: bool) -> impl Future<Output = v1::StatusResponse> + Send;
+    fn scrub(&self, request: u64) -> impl Future<Output = Result<v1::ScrubResponse, Error>> + Send;
+    fn change_layout(
+        &self,
+        change: v1::ChangeLayoutRequest,
+    ) -> impl Future<Output = Result<v1::ChangeLayoutResponse, Error>> + Send;
+    fn replicas(&self, name: &ObjectName) -> Vec<NodeId>;
+    fn topology(&self) -> Option<v1::TopologyResponse>;
+    fn check_headers(&self, _headers: &BTreeMap<String, String>) -> Result<(), Error> {
+        Ok(())
+    }
+    fn ready(&self) -> Result<(), Error>;
+    fn life(&self) -> u64;
+    fn changes(&self) -> Option<Arc<ChangeFeed>> {
+        None
+    }
+    fn extensions(&self) -> &dyn Extensions {
+        &()
+    }
+    fn engine(&self) -> Option<&dyn EngineCalls> {
+        None
+    }
 }
-
-macro_rules! declare {
-    (
-        $(async fn $call:ident($($argument:ident: $type:ty),*) -> $answer:ty $($answered:block)?;)*
-        $(fn $get:ident($($parameter:ident: $of:ty),*) -> $value:ty $($default:block)?;)*
-    ) => {
-        /// The engine's operations. Each is documented at the method of its name of `node::engine::Engine`.
-        #[allow(missing_docs, reason = "see the engine")]
-        pub trait Operations: Clone + Send + Sync + 'static {
-            $(method!([fn $call(&self, $($argument: $type),*) -> impl Future<Output = $answer> + Send] $($answered)?);)*
-            $(method!([fn $get(&self, $($parameter: $of),*) -> $value] $($default)?);)*
-        }
-    };
-}
-
-with_operations!(declare);
