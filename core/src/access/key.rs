@@ -18,6 +18,8 @@ const CHANGES: [&str; 7] = [
     "ListMultipartUploadParts",
 ];
 
+const LISTINGS: &[&str] = &["ListBucket", "ListBucketVersions"];
+
 /// A request must be within one scope, and allowed by every policy.
 ///
 /// Verbs are coarser than a policy's actions. So a key with policies has only S3 credentials, and the S3 front end also asks
@@ -50,6 +52,17 @@ pub struct Statement {
     pub bucket: Glob,
     /// What of those buckets.
     pub on: On<Glob>,
+    /// How its actions apply to old versions.
+    pub dialect: Dialect,
+}
+
+/// The two readings of a policy's actions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Dialect {
+    /// An action also covers old versions. Stored policies are read so.
+    Minio,
+    /// Old versions need actions of their own, such as `GetObjectVersion`.
+    Aws,
 }
 
 /// What an action is on.
@@ -70,6 +83,22 @@ pub struct Glob {
     pub text: String,
     /// It ended with `*`.
     pub is_prefix: bool,
+}
+
+impl Dialect {
+    /// The action that does to old versions what `action` does to objects.
+    pub fn for_versions(self, action: &str) -> &str {
+        match action {
+            _ if self == Self::Minio => action,
+            "GetObject" => "GetObjectVersion",
+            "DeleteObject" => "DeleteObjectVersion",
+            "GetObjectTagging" => "GetObjectVersionTagging",
+            "PutObjectTagging" => "PutObjectVersionTagging",
+            "DeleteObjectTagging" => "DeleteObjectVersionTagging",
+            "ListBucket" => "ListBucketVersions",
+            same => same,
+        }
+    }
 }
 
 impl Glob {
@@ -97,16 +126,12 @@ impl KeyRights {
     /// Whether it has the verb on a key, or on the prefix of a listing.
     pub fn has(&self, bucket: &str, key: &str, verb: Verb) -> bool {
         let on_object = |actions: &[&str]| self.allows(actions, bucket, On::Object(key));
-        let (reads, lists) = (
-            || on_object(&["GetObject"]),
-            || self.allows(&["ListBucket", "ListBucketVersions"], bucket, On::Listing(key)),
-        );
         self.scopes_in(bucket).any(|scope| key.starts_with(&scope.prefix) && scope.verbs.contains(&verb))
             && match verb {
                 _ if self.policies.is_empty() => true,
-                Verb::Read => reads(),
+                Verb::Read => on_object(&["GetObject"]),
                 Verb::List => {
-                    lists()
+                    self.allows(LISTINGS, bucket, On::Listing(key))
                         || self.allows(
                             &["ListBucketMultipartUploads", "ListenBucketNotification"],
                             bucket,
@@ -114,24 +139,39 @@ impl KeyRights {
                         )
                 }
                 Verb::Create => on_object(&["PutObject"]),
-                Verb::Replace => on_object(&CHANGES),
-                // As on MinIO, these need no actions of their own.
-                Verb::Delete | Verb::Purge => on_object(&["DeleteObject"]),
-                Verb::History => reads() || lists(),
+                Verb::Replace => {
+                    on_object(&CHANGES) || self.allows_versions(&CHANGES, bucket, On::Object(key))
+                }
+                Verb::Delete => on_object(&["DeleteObject"]),
+                Verb::Purge => self.allows_versions(&["DeleteObject"], bucket, On::Object(key)),
+                Verb::History => {
+                    self.allows_versions(&["GetObject"], bucket, On::Object(key))
+                        || self.allows_versions(LISTINGS, bucket, On::Listing(key))
+                }
                 Verb::Share | Verb::Grant => false,
             }
     }
 
     /// Whether each policy allows one of the actions.
     pub fn allows(&self, actions: &[&str], bucket: &str, on: On<&str>) -> bool {
+        self.allows_named(bucket, on, |own, _| actions.iter().any(|action| own.matches(action)))
+    }
+
+    /// Whether each policy allows one of the actions for a call that names or lists versions.
+    pub fn allows_versions(&self, actions: &[&str], bucket: &str, on: On<&str>) -> bool {
+        self.allows_named(bucket, on, |own, dialect| {
+            actions.iter().any(|action| own.matches(dialect.for_versions(action)))
+        })
+    }
+
+    fn allows_named(&self, bucket: &str, on: On<&str>, is_wanted: impl Fn(&Glob, Dialect) -> bool) -> bool {
         let covers = |statement: &Statement| match (&statement.on, on) {
             (On::Bucket, On::Bucket | On::Listing(_)) => true,
             (On::Listing(own), On::Listing(text)) | (On::Object(own), On::Object(text)) => own.matches(text),
             _ => false,
         };
-        let names = |statement: &Statement| {
-            statement.actions.iter().any(|own| actions.iter().any(|action| own.matches(action)))
-        };
+        let names =
+            |statement: &Statement| statement.actions.iter().any(|own| is_wanted(own, statement.dialect));
         self.policies
             .iter()
             .all(|policy| policy.iter().any(|it| it.bucket.matches(bucket) && covers(it) && names(it)))

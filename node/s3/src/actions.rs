@@ -1,16 +1,18 @@
 //! The IAM actions that each call needs, as MinIO names them, and the calls that are open to users. Verbs are checked afterwards.
 
-use holdfast_core::access::{Caller, On};
+use holdfast_core::access::{Caller, Dialect, KeyRights, On};
 use http::HeaderMap;
 use s3s::{S3Result, s3_error};
 
 use super::parameters::Parameters;
 use super::text;
 
-/// The other calls read or change a bucket's settings, or tags, ACLs and locks.
+/// The other calls read or change a bucket's settings, or ACLs and locks.
 const FOR_USERS: &str = "GetObject HeadObject GetObjectAttributes PutObject CopyObject DeleteObject DeleteObjects ListObjects ListObjectsV2 \
     ListObjectVersions CreateMultipartUpload UploadPart UploadPartCopy CompleteMultipartUpload AbortMultipartUpload ListParts \
     ListMultipartUploads ListBuckets CreateBucket HeadBucket GetBucketLocation GetBucketVersioning";
+/// These are open to users too, but to no public policy.
+const ON_TAGS: [&str; 3] = ["GetObjectTagging", "PutObjectTagging", "DeleteObjectTagging"];
 const OF_HEADERS: [(&str, &str); 3] = [
     ("x-amz-object-lock-mode", "PutObjectRetention"),
     ("x-amz-object-lock-retain-until-date", "PutObjectRetention"),
@@ -25,7 +27,7 @@ pub(crate) fn check(
     headers: &HeaderMap,
 ) -> S3Result {
     let rights = match caller {
-        Caller::User { .. } if needs_key(operation) => {
+        Caller::User { .. } if needs_key(operation) && !ON_TAGS.contains(&operation) => {
             return Err(s3_error!(AccessDenied, "{operation} needs an access key"));
         }
         Caller::Key(rights) if !rights.policies.is_empty() => rights,
@@ -41,9 +43,11 @@ pub(crate) fn check(
     };
     let of_headers =
         OF_HEADERS.iter().filter(|(name, _)| text(headers, name).is_some()).map(|(_, action)| *action);
-    let mut needed = needed(operation, parameters.get("versionId").is_some_and(|id| !id.is_empty()))
-        .split_whitespace()
-        .chain(of_headers);
+    let has_version = parameters.get("versionId").is_some_and(|id| !id.is_empty());
+    let mut needed = needed(operation, has_version).split_whitespace().chain(of_headers);
+    if has_version || operation == "ListObjectVersions" {
+        return needed.try_for_each(|actions| check_versions(rights, actions, bucket, on));
+    }
     match needed.find(|actions| !rights.allows(&Vec::from_iter(actions.split('|')), bucket, on)) {
         Some(actions) => Err(s3_error!(
             AccessDenied,
@@ -52,6 +56,20 @@ pub(crate) fn check(
         )),
         None => Ok(()),
     }
+}
+
+/// Errors unless the policies allow one of `actions`, which `|` joins, on old versions.
+pub(crate) fn check_versions(rights: &KeyRights, actions: &str, bucket: &str, on: On<&str>) -> S3Result {
+    let actions = Vec::from_iter(actions.split('|'));
+    if rights.allows_versions(&actions, bucket, on) {
+        return Ok(());
+    }
+    let lacking = if rights.allows(&actions, bucket, on) {
+        Dialect::Aws.for_versions(actions[0]).to_owned()
+    } else {
+        actions.join(" or ")
+    };
+    Err(s3_error!(AccessDenied, "no policy of this key allows s3:{lacking} here"))
 }
 
 /// Whether none of MinIO's canned public policies allows it.

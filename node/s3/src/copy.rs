@@ -3,7 +3,7 @@
 use std::ops::Range as Bytes;
 
 use futures_util::StreamExt as _;
-use holdfast_core::access::Verb;
+use holdfast_core::access::{Caller, On, Verb};
 use holdfast_core::attribute::{Attribute, is_attribute};
 use holdfast_core::headers::without_attributes;
 use holdfast_core::ids::ObjectName;
@@ -145,7 +145,13 @@ async fn source_of(call: &Call, source: &CopySource) -> S3Result<(ObjectName, Op
         return Err(s3_error!(NotImplemented, "the source must be BUCKET/KEY"));
     };
     let name = ObjectName::new(bucket, key).or_s3()?;
-    call.version(&name.bucket, version_id.as_deref()).await.map(|id| (name, id))
+    let id = call.version(&name.bucket, version_id.as_deref()).await?;
+    if id.is_some()
+        && let Caller::Key(rights) = call.context.principal.caller()
+    {
+        super::actions::check_versions(rights, "GetObject", bucket, On::Object(key))?;
+    }
+    Ok((name, id))
 }
 
 fn check(call: &Call, prefix: &str, object: &Object) -> S3Result {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::access::Verb;
+use holdfast_core::access::{Caller, Verb};
 use holdfast_core::error::Code;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::record::Object;
@@ -31,7 +31,7 @@ pub(crate) async fn get_object_tagging(
     input: GetObjectTaggingInput,
 ) -> S3Result<GetObjectTaggingOutput> {
     let name = ObjectName::new(&input.bucket, &input.key).or_s3()?;
-    call.check_key_for(&name, Verb::Read)?;
+    check_tagger(call, &name, input.version_id.as_deref(), Verb::Read).await?;
     let object =
         call.head_version(&name, call.version(&name.bucket, input.version_id.as_deref()).await?).await?;
     Ok(GetObjectTaggingOutput {
@@ -65,7 +65,7 @@ async fn retag(
     tags: &[Tag],
 ) -> S3Result<Option<String>> {
     let name = call.writable(bucket, key).await?;
-    call.check_key_for(&name, Verb::Replace)?;
+    check_tagger(call, &name, version, Verb::Replace).await?;
     let id = call.version(&name.bucket, version).await?;
     if id.is_none() && !call.versions().is_supported() {
         return edit_head(call, &name, |object| tagged(Head::of(object), tags)).await.map(|_| None);
@@ -76,6 +76,15 @@ async fn retag(
         call.head_version(&name, id).await?;
     }
     Ok(call.id_of(&name.bucket, &edited.or_s3()?.object).await)
+}
+
+/// A key needs `verb`. A user has the tags of an object that it may replace, since its put could set them too.
+async fn check_tagger(call: &Call, name: &ObjectName, version: Option<&str>, verb: Verb) -> S3Result {
+    // An old version's tags can make it expire, which no put can.
+    if version.is_some() || !matches!(call.context.principal.caller(), Caller::User { .. }) {
+        return call.check_key_for(name, verb);
+    }
+    call.buckets().check_rule_to_replace(name).await.or_s3()
 }
 
 pub(crate) async fn get_bucket_tagging(

@@ -78,6 +78,7 @@ impl Secured {
             admin_keys: secrets.map(|secrets| secrets.admin_keys()).unwrap_or_default(),
             root: security.root.clone(),
             is_exposed: security.is_exposed,
+            is_minio: security.s3.is_minio,
             allows_weak_secrets: security.allows_weak_secrets,
             hook_targets: security.hook_targets.clone(),
             is_enforced: security.is_enforced,

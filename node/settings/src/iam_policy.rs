@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_core::access::{Glob, On, Statement};
+use holdfast_core::access::{Dialect, Glob, On, Statement};
 use holdfast_core::error::Error;
 use node_backend::request::invalid;
 use serde::Deserialize;
@@ -162,6 +162,7 @@ impl IamPolicy {
                 actions: actions.clone(),
                 bucket: bucket.clone(),
                 on,
+                dialect: Dialect::Minio,
             }));
             if self.statements.len() > TARGETS_MAX {
                 return Err(format!("a policy has at most {TARGETS_MAX} resources and prefixes"));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::access::{Caller, KeyRights, Scope};
+use holdfast_core::access::{Caller, Dialect, KeyRights, Scope, Statement};
 use holdfast_core::error::Error;
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX};
 use holdfast_proto::v1;
@@ -148,15 +148,23 @@ impl Document {
     pub fn caller_of(&self, key: &StoredKey) -> Result<Caller, Error> {
         let Some(iam) = &key.iam else { return key.caller() };
         if iam.parent.is_none() {
-            return narrowed(Caller::Admin, iam.policies.iter().filter_map(|name| self.policy(name)));
+            return narrowed(
+                Caller::Admin,
+                iam.policies.iter().filter_map(|name| self.policy(name)),
+                Dialect::Minio,
+            );
         }
         let parent = self.parent_of(key)?.map_or(Ok(Caller::Admin), |parent| self.caller_of(parent))?;
-        iam.policy.iter().try_fold(parent, |parent, policy| narrowed(parent, [policy]))
+        iam.policy.iter().try_fold(parent, |parent, policy| narrowed(parent, [policy], Dialect::Minio))
     }
 }
 
 /// The caller's rights within the union of these policies.
-pub fn narrowed(caller: Caller, policies: impl IntoIterator<Item: AsRef<str>>) -> Result<Caller, Error> {
+pub fn narrowed(
+    caller: Caller,
+    policies: impl IntoIterator<Item: AsRef<str>>,
+    dialect: Dialect,
+) -> Result<Caller, Error> {
     let mut rights = match &caller {
         Caller::Admin => KeyRights::all(),
         Caller::Key(rights) => rights.clone(),
@@ -171,7 +179,8 @@ pub fn narrowed(caller: Caller, policies: impl IntoIterator<Item: AsRef<str>>) -
     if policies.iter().any(|policy| policy.is_admin) {
         return Ok(caller);
     }
-    rights.policies.push(policies.into_iter().flat_map(|policy| policy.statements).collect());
+    let statements = policies.into_iter().flat_map(|policy| policy.statements);
+    rights.policies.push(statements.map(|statement| Statement { dialect, ..statement }).collect());
     Ok(Caller::Key(rights))
 }
 
