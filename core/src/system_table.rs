@@ -34,11 +34,11 @@ impl SystemTable {
     pub const UPLOADS: Self = Self { prefix: "uploads/", reserve: Reserve::Nothing };
     /// Their parts.
     pub const PARTS: Self = Self { prefix: "parts/", reserve: Reserve::Nothing };
-    /// Share links.
-    pub const SHARES: Self = Self { prefix: "shares/", reserve: Reserve::Nothing };
+    /// Share links. A read may have to finish a link's move. A new link's pointer comes first, and is refused on a full disk.
+    pub const SHARES: Self = Self { prefix: "shares/", reserve: Reserve::Half };
     /// Grants. A revocation is a put, and must work on a full disk. A new grant's pointers come first, and are refused there.
     pub const GRANTS: Self = Self { prefix: "grants/", reserve: Reserve::All };
-    /// Pointers to grants, by recipient and by path.
+    /// Pointers to grants, by recipient and by path, and to share links by path.
     pub const GRANT_POINTERS: Self = Self { prefix: "grant-pointers/", reserve: Reserve::Nothing };
     /// The leases of renames.
     pub const RENAMES: Self = Self { prefix: "renames/", reserve: Reserve::Nothing };

@@ -1,6 +1,6 @@
 //! The access decision.
 
-use crate::access::{Action, BucketPolicy, Caller, Claims, Grant, Limits, On, Rule, Verb};
+use crate::access::{Action, BucketPolicy, Caller, Claims, Delegation, Limits, Link, On, Rule, Verb};
 use crate::condition::Condition;
 use crate::image::ImageOptions;
 use crate::term::{Ballot, Version};
@@ -14,7 +14,7 @@ pub struct Permit {
     pub quota: Option<(u64, usize)>,
     /// Only if the caller owns the object. See [`pin`].
     pub is_own_only: bool,
-    /// Only through the caller's [`Grant`].
+    /// Only through the caller's grant.
     pub is_lent: bool,
 }
 
@@ -25,6 +25,8 @@ pub enum Denial {
     Origin,
     /// Nothing grants the verb on the key.
     NoGrant,
+    /// Only a grant would allow this write, and the bucket is a website.
+    Website,
     /// The content type is not allowed.
     Type,
     /// The object is larger than this.
@@ -64,13 +66,8 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
         return Err(Denial::Origin);
     }
     let is_in_scope = match caller {
-        Caller::Link(link) => {
-            let is_within = if link.is_folder {
-                action.key.starts_with(&link.key)
-            } else {
-                action.key == link.key && action.verb != Verb::List
-            };
-            if link.bucket != action.bucket || !is_within || !link.verbs.contains(&action.verb) {
+        Caller::Link(Link { delegation: link, .. }) => {
+            if !link.spans(action) {
                 return Err(Denial::NoGrant);
             }
             Limits { max_size: link.max_size, ..Limits::default() }.check(action)?;
@@ -91,7 +88,7 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
     let is_public =
         policy.public_read && action.verb == Verb::Read || policy.acl.verbs().contains(&action.verb);
     let permit = if is_in_scope || is_public { Permit::default() } else { by_rules(policy, caller, action)? };
-    if matches!(caller, Caller::Link(link) if action.verb != Verb::Share && link.verbs.contains(&Verb::Share))
+    if matches!(caller, Caller::Link(link) if action.verb != Verb::Share && link.delegation.verbs.contains(&Verb::Share))
     {
         let share = decide(policy, caller, &Action { verb: Verb::Share, ..*action })?;
         return Ok(Permit { is_own_only: permit.is_own_only || share.is_own_only, ..permit });
@@ -102,8 +99,8 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
 /// Decides the image options of a read that [`decide()`] allows. Empty ones ask for the original.
 pub fn decide_image(policy: &BucketPolicy, caller: &Caller, image: &ImageOptions) -> Result<(), ImageDenial> {
     match caller {
-        Caller::Link(link) if !link.view.image.is_empty() => {
-            (link.view.image == *image).then_some(()).ok_or(ImageDenial::Unsigned)
+        Caller::Link(link) if !link.delegation.pin.view.image.is_empty() => {
+            (link.delegation.pin.view.image == *image).then_some(()).ok_or(ImageDenial::Unsigned)
         }
         Caller::Anonymous | Caller::Link(_) if !image.is_empty() && !policy.image_sizes.allows(image) => {
             Err(ImageDenial::Unlisted)
@@ -118,7 +115,11 @@ fn by_rules(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Resu
     let lent = match caller.grant().filter(|grant| is_needed && grant.spans(action) && grant.stands(policy)) {
         None => return own,
         Some(_) if takes_over(policy, caller, action) => return own,
-        Some(Grant { rules: None, .. }) => Ok(Permit::default()),
+        // A site's pages run in its visitors' names. No rule lets users write there, and no grant may.
+        Some(_) if policy.website.is_some() && !matches!(action.verb, Verb::Read | Verb::List) => {
+            return own.map_err(|_| Denial::Website);
+        }
+        Some(Delegation { rules: None, .. }) => Ok(Permit::default()),
         Some(grant) => best_rule(policy, action, |rule| grant.lends(rule)),
     };
     lent.map(|permit| Permit { is_lent: true, ..permit }).or_else(|denial| own.map_err(|own| own.max(denial)))
@@ -211,7 +212,7 @@ impl Caller {
     }
 
     /// The grant that it uses.
-    pub fn grant(&self) -> Option<&Grant> {
+    pub fn grant(&self) -> Option<&Delegation> {
         match self {
             Self::User { grant, .. } => grant.as_deref(),
             Self::Link(link) => link.grant.as_deref(),
@@ -246,10 +247,7 @@ impl Rule {
     /// If it applies to this caller and key, whatever the verb: the length of its expanded prefix.
     pub fn covers(&self, caller: &Caller, key: &str) -> Result<usize, Miss<'_>> {
         let claims = match (caller, &self.issuer) {
-            (Caller::Link(link), _) => {
-                let signed = link.rules.iter().flatten().find(|(id, _)| *id == self.id);
-                return signed.map(|(_, prefix)| *prefix).ok_or(Miss::Prefix);
-            }
+            (Caller::Link(link), _) => return link.delegation.lends(self).ok_or(Miss::Prefix),
             (_, None) => &Claims::new(),
             (Caller::User { issuer, claims, .. }, Some(wanted)) if issuer == wanted => claims,
             (_, Some(wanted)) => return Err(Miss::Issuer(wanted)),

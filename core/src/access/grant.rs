@@ -1,4 +1,4 @@
-//! A grant lends a part of its creator's rules to other users: on one file or folder, and within a role.
+//! The roles and recipients of grants, which are [delegations](super::Delegation) to signed-in users.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -6,24 +6,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::str::FromStr;
 
-use super::{Action, BucketPolicy, Claims, Rule, Verb};
+use super::{Claims, Verb};
 use crate::error::Invalid;
 
 /// Twice the longest e-mail address, and twice the longest `sub` of OpenID Connect.
 const RECIPIENT_BYTES_MAX: usize = 512;
-
-/// The rights that a grant gives.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Grant {
-    /// Its bucket.
-    pub bucket: String,
-    /// A folder if it ends with `/`, otherwise a file.
-    pub path: String,
-    /// The most that it allows.
-    pub role: Role,
-    /// Its creator's, as in [`super::Link::rules`].
-    pub rules: Option<Vec<(u64, usize)>>,
-}
 
 /// What a grant's recipient may do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,33 +46,6 @@ pub struct GrantClaims {
     pub email: Option<[String; 2]>,
     /// Claims that list groups.
     pub groups: Vec<String>,
-}
-
-impl Grant {
-    /// Whether the action is within its path and role.
-    pub fn spans(&self, action: &Action<'_>) -> bool {
-        let is_within = if self.path.ends_with('/') {
-            action.key.starts_with(&self.path)
-        } else {
-            action.key == self.path
-        };
-        is_within
-            && self.bucket == action.bucket
-            && self.role.verbs(&self.path).any(|verb| verb == action.verb)
-    }
-
-    /// Whether its creator could still make it, as far as the rules tell.
-    pub fn stands(&self, policy: &BucketPolicy) -> bool {
-        self.rules.is_none()
-            || policy.rules.iter().any(|rule| rule.verbs.contains(&Verb::Grant) && self.lends(rule).is_some())
-    }
-
-    /// If it lends the rule: the length of that rule's expanded prefix. A right to one's own objects cannot be lent. Nor can one that
-    /// depends on a claim, such as a paid plan, unless its own rule says so: the grant would outlast the claim.
-    pub(super) fn lends(&self, rule: &Rule) -> Option<usize> {
-        let is_lent = !rule.owner && (rule.claims.is_empty() || rule.verbs.contains(&Verb::Grant));
-        self.rules.iter().flatten().find(|(id, _)| *id == rule.id && is_lent).map(|(_, prefix)| *prefix)
-    }
 }
 
 impl Role {

@@ -2,32 +2,37 @@
 //! the request. Verifying tokens and counting usage are the node's work.
 
 mod allowance;
+mod authority;
 mod decide;
+mod delegation;
 mod grant;
 mod key;
 mod pattern;
 mod public;
 mod rate;
+pub mod relocation;
 mod review;
 mod signer;
 mod verb;
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 pub use allowance::{Allowance, allowance};
+pub use authority::Authority;
 pub use decide::{
     Denial, ImageDenial, Miss, Permit, decide, decide_image, pin, restrict, restricting_limit, takes_over,
 };
-pub use grant::{Grant, GrantClaims, Recipient, Role};
-pub use key::{Glob, KeyRights, On, Scope, Statement};
+pub use delegation::{Audience, Backing, Delegation, Lapse, LentRules, Path, Pin};
+pub use grant::{GrantClaims, Recipient, Role};
+pub use key::{Dialect, Glob, KeyRights, On, Scope, Statement};
 pub use pattern::Pattern;
 pub use public::{Acl, PublicGrants, depends_on_acl};
 pub use rate::TokenBucket;
 pub use review::{Review, age_text, loosens, review};
-pub use signer::{SignerTerm, View, folder_mac};
+pub use signer::{LENT_LIFETIME_S_MAX, SignerTerm, View, folder_mac};
 pub use verb::Verb;
 
 use crate::image::ImageSizes;
@@ -106,7 +111,7 @@ pub enum Caller {
         /// Its claims.
         claims: Claims,
         /// The grant that its request names. The node has checked that it is live, and for this user.
-        grant: Option<Box<Grant>>,
+        grant: Option<Arc<Delegation>>,
     },
     /// An access key for objects.
     Key(KeyRights),
@@ -123,23 +128,10 @@ pub enum Caller {
 /// The rights of a signed URL, a signer's URL or a share link.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Link {
-    /// Its object's bucket.
-    pub bucket: String,
-    /// Its object's key, or its folder's prefix.
-    pub key: String,
-    /// It covers every key that begins with `key`.
-    pub is_folder: bool,
+    /// The rights that the URL carries.
+    pub delegation: Arc<Delegation>,
     /// The grant through which it was signed.
-    pub grant: Option<Box<Grant>>,
-    /// What it allows. Only a share link has [`Verb::Share`], and reads only while its rules have that too.
-    pub verbs: Vec<Verb>,
-    /// It reads only this version, if there is one, and only this variant, if it is not the original.
-    pub view: View,
-    /// The largest upload.
-    pub max_size: Option<u64>,
-    /// The id of each rule that covered the key for its signer, with the length of the expanded prefix. The link keeps
-    /// these rules' limits, and ends with them. `None`: an access key signed it.
-    pub rules: Option<Vec<(u64, usize)>>,
+    pub grant: Option<Arc<Delegation>>,
 }
 
 /// What a caller wants.
@@ -157,4 +149,11 @@ pub struct Action<'a> {
     pub content_type: Option<&'a str>,
     /// The `Origin` header.
     pub origin: Option<&'a str>,
+}
+
+impl<'a> Action<'a> {
+    /// An action without a body or an origin.
+    pub fn new(bucket: &'a str, key: &'a str, verb: Verb) -> Self {
+        Self { bucket, key, verb, size: 0, content_type: None, origin: None }
+    }
 }

@@ -12,6 +12,9 @@ const HOUR_S: u64 = 3600;
 const DAY_S: u64 = 24 * HOUR_S;
 /// As for a signed URL.
 const LIFETIME_S_MAX: u64 = 7 * DAY_S;
+/// The lifetime of a URL that is signed through a grant. Its recipient may show the files in a page, but not share them further.
+pub const LENT_LIFETIME_S_MAX: u64 = HOUR_S;
+const LENT_WINDOW_S_MAX: u64 = HOUR_S / 4;
 
 /// What a URL asks of its object.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -63,6 +66,13 @@ pub fn folder_mac(secret: &[u8; 32], folder: &str) -> blake3::Hash {
 }
 
 impl SignerTerm {
+    /// As [`Self::new`], but shortened for a signer that reads through a grant.
+    pub fn lent(now_unix_ms: u64, expires_in_s: u64, window_s: u64, phase: u64) -> Result<Self, Invalid> {
+        let lifetime_s = if expires_in_s == 0 { HOUR_S } else { expires_in_s }.min(LENT_LIFETIME_S_MAX);
+        let window_s = if window_s == 0 { lifetime_s } else { window_s }.min(LENT_WINDOW_S_MAX);
+        Self::new(now_unix_ms, lifetime_s, window_s, phase)
+    }
+
     /// The same for all calls within one window. `phase` shifts the windows, so that not all users' URLs change at once.
     /// A lifetime or window of 0 is the default.
     pub fn new(now_unix_ms: u64, expires_in_s: u64, window_s: u64, phase: u64) -> Result<Self, Invalid> {

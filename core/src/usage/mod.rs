@@ -5,6 +5,7 @@
 
 mod counters;
 mod meter;
+mod relocation;
 mod rival;
 mod total;
 
@@ -13,6 +14,7 @@ use core::ops::{Add, Sub};
 
 pub use counters::{Counters, Reading};
 pub use meter::{Demand, Meter, Stage, Verdict};
+pub use relocation::Relocation;
 pub use rival::{Claim, Rival};
 pub use total::Total;
 

@@ -1,8 +1,8 @@
 //! Properties of access rules.
 
 use holdfast_core::access::{
-    Action, BucketPolicy, Caller, Claims, Denial, Limits, Link, Permit, Rule, TokenBucket, Verb, View,
-    decide, depends_on_acl, pin, restrict,
+    Action, Audience, Authority, BucketPolicy, Caller, Claims, Delegation, Denial, KeyRights, Limits, Link,
+    Path, Permit, Pin, Rule, Scope, TokenBucket, Verb, decide, depends_on_acl, pin, restrict,
 };
 use holdfast_core::condition::Condition;
 use holdfast_core::term::{Ballot, Version};
@@ -11,6 +11,8 @@ use proptest::sample::{select, subsequence};
 
 /// Few characters, so that values collide, and all that escaping is about.
 const TEXT: &str = "(a|b|/|%|%2F|%25){0,3}";
+/// Folders that the rules of [`any_rules`] often cover.
+const FOLDER: &str = "(a/|b/|aa/){0,2}";
 
 fn rule(prefix: &str, verbs: &[Verb]) -> Rule {
     Rule {
@@ -56,8 +58,97 @@ fn any_verb() -> impl Strategy<Value = Verb> {
     select(Verb::ALL.to_vec())
 }
 
+fn delegated(
+    policy: &BucketPolicy,
+    maker: &Caller,
+    path: Path,
+    verbs: &[Verb],
+    audience: Audience,
+) -> Delegation {
+    Delegation {
+        authority: Authority::Root,
+        rules: Delegation::rules_of(policy, maker, "b", path.as_str(), verbs),
+        bucket: "b".into(),
+        path,
+        verbs: verbs.into(),
+        pin: Pin::default(),
+        max_size: None,
+        audience,
+        expires_unix_ms: u64::MAX,
+    }
+}
+
+/// A caller who has nothing but the delegation.
+fn holder(delegation: Delegation) -> Caller {
+    if delegation.is_grant() {
+        Caller::User { issuer: "none".into(), claims: Claims::new(), grant: Some(delegation.into()) }
+    } else {
+        Caller::Link(Link { delegation: delegation.into(), grant: None })
+    }
+}
+
+fn any_maker() -> impl Strategy<Value = Caller> {
+    let key = (FOLDER, subsequence(Verb::ALL.to_vec(), 6..=9)).prop_map(|(prefix, verbs)| {
+        Caller::Key(KeyRights { scopes: vec![Scope { bucket: None, prefix, verbs }], policies: Vec::new() })
+    });
+    prop_oneof![1 => key, 3 => "a|b".prop_map(|sub| user("default", &sub))]
+}
+
+#[test]
+fn the_released_authorities_keep_their_text() {
+    for (text, authority) in [
+        ("", Authority::Nobody),
+        ("root", Authority::Root),
+        ("root:1f", Authority::RootKey("1f".into())),
+        ("key:1f", Authority::Key("1f".into())),
+        ("issuer:1f", Authority::IssuerKeys("1f".into())),
+        ("issuer-name:a:b", Authority::Issuer("a:b".into())),
+    ] {
+        assert_eq!(authority.to_string(), text);
+        assert_eq!(Authority::decode(text), authority);
+    }
+    assert_eq!(Authority::decode("admin:1f"), Authority::Nobody);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
+
+    /// Also after renames by others, and after the rules have changed.
+    #[test]
+    fn a_delegation_never_exceeds_its_maker(
+        mut rules in any_rules(),
+        edits in proptest::collection::vec((subsequence(Verb::ALL.to_vec(), 4..=9), proptest::bool::weighted(0.2)), 4),
+        maker in any_maker(),
+        folders in proptest::collection::vec(FOLDER, 1..4),
+        name in "x?",
+        verbs in subsequence(Verb::ALL[..6].to_vec(), 1..=6),
+        audience in select(vec![Audience::Bearer, Audience::Invitee]),
+    ) {
+        rules.iter_mut().zip(0..).for_each(|(rule, id)| rule.id = id);
+        let mut policy = policy(rules);
+        let path = Path::new(format!("{}{name}", folders[0]), name.is_empty());
+        let mut delegation = delegated(&policy, &maker, path, &verbs, audience);
+        let mut absent = maker.clone();
+        if let Caller::User { claims, .. } = &mut absent {
+            claims.remove("groups");
+        }
+        for folder in &folders[1..] {
+            delegation = delegation.remade_at(&policy, &absent, &format!("{folder}{name}"));
+        }
+        for (rule, (verbs, owner)) in policy.rules.iter_mut().zip(edits) {
+            rule.verbs = verbs;
+            rule.owner = owner;
+        }
+        let holder = holder(delegation.clone());
+        for key in folders.iter().flat_map(|folder| ["", "x", "xy", "a/x"].map(|rest| format!("{folder}{rest}"))) {
+            for verb in Verb::ALL {
+                let Ok(lent) = decide(&policy, &holder, &action(verb, &key)) else { continue };
+                prop_assert!(verbs.contains(&verb) && delegation.path.contains(&key));
+                let own = decide(&policy, &maker, &action(verb, &key));
+                prop_assert!(own.is_ok_and(|own| lent.is_own_only || !own.is_own_only), "{verb:?} {key}");
+            }
+        }
+    }
 
     #[test]
     fn a_folder_belongs_to_one_user(owner in TEXT, other in TEXT, file in TEXT, verb in any_verb()) {
@@ -88,14 +179,12 @@ proptest! {
     ) {
         rules.iter_mut().zip(0..).for_each(|(rule, id)| rule.id = id);
         let (signer, policy) = (user("default", &sub), policy(rules));
-        let covered = policy.rules.iter().filter_map(|rule| Some((rule.id, rule.covers(&signer, &key).ok()?)));
-        let (verbs, rules) = (Verb::ALL[..5].into(), Some(covered.collect()));
-        let link = Caller::Link(Link { bucket: "b".into(), key: key.clone(), verbs, view: View::default(), max_size: None, rules, is_folder: false, grant: None });
+        let link_with = |verbs: &[Verb]| holder(delegated(&policy, &signer, Path::File(key.clone()), verbs, Audience::Bearer));
+        let link = link_with(&Verb::ALL[..5]);
         let may = |caller, key| decide(&policy, caller, &action(verb, key)).is_ok();
         prop_assert_eq!(may(&link, &key), !matches!(verb, Verb::List | Verb::Share | Verb::History | Verb::Purge | Verb::Grant) && may(&signer, &key));
         prop_assert!(other == key || !may(&link, &other));
-        let Caller::Link(link) = link.clone() else { unreachable!() };
-        let share = Caller::Link(Link { verbs: vec![Verb::Read, Verb::Share], ..link });
+        let share = link_with(&[Verb::Read, Verb::Share]);
         let allows = |caller, verb| decide(&policy, caller, &action(verb, &key)).is_ok();
         prop_assert_eq!(allows(&share, Verb::Read), allows(&signer, Verb::Read) && allows(&signer, Verb::Share));
     }

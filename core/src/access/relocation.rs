@@ -1,0 +1,147 @@
+//! When a stored delegation follows its files to a new path.
+//!
+//! A folder is renamed file by file, and its client may die at any point. A delegation that moved first would open whatever is later
+//! put at the new path, and one that moved last would open the next folder of the old name. So before any file moves, its row notes a
+//! [`Departure`]. Whoever reads the row can then tell from the two paths whether the files have moved, and finish the move.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Backing, Delegation};
+use crate::attribute::Attribute;
+use crate::record::Object;
+use crate::term::Version;
+
+/// The files that a departure remembers. A rename moves no more at once, in key order, so the first to arrive is among them.
+pub const WITNESSES_MAX: usize = 32;
+
+/// One file at a path.
+#[derive(Clone, Debug)]
+pub struct File {
+    /// The key without the path.
+    pub name: String,
+    /// The current version.
+    pub version: Version,
+    /// The head.
+    pub object: Object,
+}
+
+/// The first files at a path, in key order.
+#[derive(Clone, Debug, Default)]
+pub struct Files {
+    /// The files.
+    pub listed: Vec<File>,
+    /// Further files may follow.
+    pub has_more: bool,
+}
+
+/// The files that a delegation covered when a rename began.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Departure {
+    /// The first [`WITNESSES_MAX`] files.
+    pub witnesses: Vec<Witness>,
+    /// If there were more files: a time by which they had been written.
+    pub others_unix_ms: Option<u64>,
+}
+
+/// Fingerprints of one file. Rows store them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Witness {
+    /// Covers the file's name.
+    pub name: u64,
+    /// Covers its name and body.
+    pub content: u64,
+    /// Covers its name and version.
+    pub version: u64,
+}
+
+/// How a file at the new path is recognized.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Likeness {
+    /// A running rename has just moved it, perhaps after an edit.
+    Name,
+    /// Any time may have passed, and another file may have the name.
+    Content,
+}
+
+impl File {
+    /// Whether a rename may replace `other` with this file without losing anything.
+    pub fn has_copy_in(&self, other: &Self) -> bool {
+        self.name == other.name
+            && self.object.hash == other.object.hash
+            && self.object.content_type == other.object.content_type
+            && self.object.metadata == other.object.metadata
+    }
+
+    fn witness(&self) -> Witness {
+        let fingerprint = |detail: &[u8]| {
+            let hash =
+                blake3::Hasher::new().update(self.name.as_bytes()).update(b"\0").update(detail).finalize();
+            u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer"))
+        };
+        Witness {
+            name: fingerprint(&[]),
+            content: fingerprint(&self.object.hash),
+            version: fingerprint(self.version.to_text().as_bytes()),
+        }
+    }
+}
+
+impl Files {
+    /// A file of `target` that is not known to be a copy of one of these. A moved delegation would expose it.
+    pub fn stranger_in<'a>(&self, target: &'a Self) -> Option<&'a File> {
+        let is_stranger = |file: &&File| !self.listed.iter().any(|own| own.has_copy_in(file));
+        target.listed.iter().find(is_stranger).or(target.listed.last().filter(|_| target.has_more))
+    }
+
+    /// Whether `owner`, whose rights reach so far, could make the delegation for these files once they have moved.
+    pub fn are_within(&self, delegation: &Delegation, backing: Backing, owner: Option<&str>) -> bool {
+        if delegation.path.is_folder() {
+            return backing == Backing::All;
+        }
+        let Some(file) = self.listed.first() else { return false };
+        // A moved file has a new version.
+        let keeps_pin = delegation.pin.view.version.is_none()
+            && delegation.pin.hash.is_none_or(|hash| hash == file.object.hash);
+        keeps_pin && (backing == Backing::All || backing == Backing::OwnObjects && self.belong_to(owner))
+    }
+
+    /// Whether all files at the path are known to have this owner.
+    pub fn belong_to(&self, owner: Option<&str>) -> bool {
+        let is_owned = |file: &File| owner.is_some() && Attribute::OWNER.of(&file.object.headers) == owner;
+        !self.has_more && self.listed.iter().all(is_owned)
+    }
+}
+
+impl Departure {
+    /// Remembers the files at the old path.
+    pub fn new(source: &Files, now_unix_ms: u64) -> Self {
+        let has_others = source.has_more || source.listed.len() > WITNESSES_MAX;
+        let written = source.listed.iter().map(|file| file.object.modified_unix_ms);
+        Self {
+            witnesses: source.listed.iter().take(WITNESSES_MAX).map(File::witness).collect(),
+            others_unix_ms: has_others.then(|| written.fold(now_unix_ms, u64::max)),
+        }
+    }
+
+    /// Whether the old path shows none of its files any more. It may hold later ones.
+    pub fn has_left(&self, source: &Files) -> bool {
+        let is_original = |file: &File| {
+            self.witnesses.contains(&file.witness())
+                || self.others_unix_ms.is_some_and(|unix_ms| file.object.modified_unix_ms <= unix_ms)
+        };
+        !source.listed.iter().any(is_original)
+    }
+
+    /// Whether one of its files has moved. From then on the new path is a part of the shared folder.
+    pub fn has_arrived(&self, source: &Files, target: &Files, likeness: Likeness) -> bool {
+        let staying = Vec::from_iter(source.listed.iter().map(File::witness));
+        let arrived = Vec::from_iter(target.listed.iter().map(File::witness));
+        self.witnesses.iter().filter(|witness| !staying.contains(witness)).any(|witness| {
+            arrived.iter().any(|file| match likeness {
+                Likeness::Name => file.name == witness.name,
+                Likeness::Content => file.content == witness.content,
+            })
+        })
+    }
+}
