@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use holdfast_core::access::Caller;
-use holdfast_core::error::{Code, Error};
+use holdfast_core::access::{Authority, Caller, Dialect};
+use holdfast_core::error::{Code, Error, Reason};
 use holdfast_core::term::Version;
 use jsonwebtoken::dangerous::insecure_decode;
+use node_backend::backend::Backend;
 use node_backend::cache::weighed_cache;
 use node_backend::request::{invalid, unauthenticated};
 use node_env::Ambient;
@@ -23,11 +24,13 @@ use quick_cache::sync::Cache;
 
 use crate::AccessOptions;
 use crate::admission::limiter::Admission;
+use crate::delegations::StoredLink;
+use crate::delegations::check::{InUse, check};
+use crate::delegations::link_row::{SHARE_PREFIX, verified_id};
 use crate::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken, UrlRead};
 use crate::principal::{Identity, Principal};
 use crate::root_keys::RootKeys;
 use crate::session::{SESSION_PREFIX, Session};
-use crate::share_store::{SHARE_PREFIX, ShareStore, verified_id};
 
 /// The longest token. Entra ID's largest, with 200 groups, has about 15 kB.
 pub const TOKEN_BYTES_MAX: usize = 24 << 10;
@@ -36,7 +39,6 @@ const CLAIMS_BYTES_MAX: usize = 16 << 10;
 const KEY_PREFIX: &str = "hfk_";
 pub(crate) const WEAK: &str = "a weak password or secret works only from loopback and private addresses, and not from the pages of other sites: choose one of 16 random characters";
 pub(crate) const NO_TOKEN: &str = "the token is not a signed JWT, an access key or a signed URL's token";
-const SIGNED_URL: &str = "signed URL";
 const ALTERED: Error = Error::new(
     Code::Unauthenticated,
     "the signed URL was altered, or is not from this cluster and its current data key",
@@ -69,10 +71,10 @@ pub fn is_url_token(token: &str) -> bool {
 }
 
 /// What vouches for a share link. A link can be listed and revoked, so it outlives the rotation of a root key or of an issuer's keys.
-pub fn lasting_authority(creator: &Identity) -> String {
+pub fn lasting_authority(creator: &Identity) -> Authority {
     match &creator.caller {
-        Caller::User { issuer, .. } => format!("issuer-name:{issuer}"),
-        _ if creator.authority.starts_with("root:") => "root".to_owned(),
+        Caller::User { issuer, .. } => Authority::Issuer(issuer.clone()),
+        _ if matches!(creator.authority, Authority::RootKey(_)) => Authority::Root,
         _ => creator.authority.clone(),
     }
 }
@@ -96,7 +98,9 @@ pub struct Authenticator {
     settings: Arc<SettingsStore>,
     ambient: Arc<dyn Ambient>,
     issuer_keys: KeyCache,
-    pub(crate) shares: ShareStore,
+    pub(crate) backend: Arc<dyn Backend>,
+    /// How the policies of sessions are read.
+    pub(crate) session_dialect: Dialect,
     verified: Cache<[u8; 32], Known, ByBytes>,
     pub(crate) root: Option<Credentials>,
     is_exposed: bool,
@@ -110,17 +114,18 @@ impl Authenticator {
     pub(crate) fn new(
         options: &AccessOptions,
         settings: Arc<SettingsStore>,
-        shares: ShareStore,
+        backend: Arc<dyn Backend>,
     ) -> Option<Self> {
         let tokens = options.admin_keys.iter().chain(options.root.as_ref().map(|root| &root.secret));
         let keys = RwLock::new(RootKeys::new(options.data_key.clone()?, tokens, 0));
-        let (ambient, issuer_keys) = (shares.0.ambient().clone(), KeyCache::new(options.fetch.clone()));
+        let (ambient, issuer_keys) = (backend.ambient().clone(), KeyCache::new(options.fetch.clone()));
         Some(Self {
             keys,
             settings,
             ambient,
             issuer_keys,
-            shares,
+            backend,
+            session_dialect: if options.is_minio { Dialect::Minio } else { Dialect::Aws },
             verified: weighed_cache(VERIFIED_TOKENS, VERIFIED_BYTES_MAX, ByBytes),
             root: options.root.clone(),
             is_exposed: options.is_exposed,
@@ -180,26 +185,15 @@ impl Authenticator {
             let identity = match verified_id(&self.data_key(), read.bucket(), token) {
                 Some(id) => {
                     let _admission = admit(None).await?;
-                    let (rights, found) = Box::pin(self.shares.find(read.bucket(), id)).await?;
-                    Identity {
-                        share: Some(Arc::new(found)),
-                        ..unexpired(
-                            rights.with_owner_from(&settings.document.former_keys),
-                            &self.data_key(),
-                            "share link",
-                            now,
-                        )?
-                    }
+                    Box::pin(self.share_link(id, read, &settings, now)).await?
                 }
                 None => {
                     let rights =
                         self.data_key().each().find_map(|key| LinkToken::verify_granted(token, &key, read));
-                    unexpired(rights.ok_or(ALTERED)?, &self.data_key(), SIGNED_URL, now)?
+                    self.signed_url(rights.ok_or(ALTERED)?, &settings, now)?
                 }
             };
-            return self
-                .check_authority(&identity.authority, &settings.document)
-                .map(|()| Arc::new(identity));
+            return Ok(Arc::new(identity));
         }
         let basis = (settings.version, self.keys.read().generation);
         let known = match self.verified.get(hash.as_bytes()).filter(|(.., known)| *known == basis) {
@@ -216,12 +210,8 @@ impl Authenticator {
             let expires = identity.expires_unix_ms;
             (identity, expires)
         } else if token.starts_with(LINK_PREFIX) {
-            let identity = unexpired(
-                LinkToken::verify(token, &self.data_key()).ok_or(ALTERED)?,
-                &self.data_key(),
-                SIGNED_URL,
-                now,
-            )?;
+            let rights = LinkToken::verify(token, &self.data_key()).ok_or(ALTERED)?;
+            let identity = self.signed_url(rights, &settings, now)?;
             let expires = identity.expires_unix_ms;
             (identity, expires)
         } else {
@@ -232,6 +222,29 @@ impl Authenticator {
         let identity = Arc::new(Identity { expires_unix_ms: expires, ..identity });
         self.verified.insert(hash.into(), (identity.clone(), expires.min(now + VERIFIED_FOR_MS), basis));
         Ok(identity)
+    }
+
+    /// The bearer of a signed delegation.
+    fn signed_url(&self, rights: LinkToken, settings: &Snapshot, now: u64) -> Result<Identity, Error> {
+        let delegation = Arc::new(rights.delegation()?);
+        check(self, settings, &delegation, &Caller::Anonymous, now)?;
+        rights.into_identity(delegation, &self.data_key())
+    }
+
+    /// The bearer of a stored delegation.
+    async fn share_link(
+        &self,
+        id: &str,
+        read: &UrlRead,
+        settings: &Snapshot,
+        now: u64,
+    ) -> Result<Identity, Error> {
+        let (link, in_use) = InUse::find::<StoredLink>(self, settings, (read.bucket().as_str(), id)).await?;
+        check(self, settings, &in_use.delegation, &Caller::Anonymous, now)?;
+        let names_former_key = matches!(read, UrlRead::Object(name, _) if link.was_at(name.key.as_str()));
+        let rights = link.rights.with_owner_from(&settings.document.former_keys);
+        let identity = rights.into_identity(in_use.delegation.clone(), &self.data_key())?;
+        Ok(Identity { stored: Some(Arc::new(in_use)), names_former_key, ..identity })
     }
 
     /// `None`: there is no access key with this id.
@@ -265,17 +278,20 @@ impl Authenticator {
     }
 
     /// The root key or access key that is this authority.
-    pub(crate) fn key_of(&self, authority: &str, document: &Document) -> Result<Identity, Error> {
+    pub(crate) fn key_of(&self, authority: &Authority, document: &Document) -> Result<Identity, Error> {
         if let Some(root) = self.keys.read().with_authority(authority) {
             return Ok(Identity::clone(root));
         }
-        let id = authority.strip_prefix("key:").unwrap_or_default();
-        let key = document.keys.get(id).ok_or_else(|| unauthenticated("the access key was revoked"))?;
+        let id = authority.key_id().unwrap_or_default();
+        let key = document
+            .keys
+            .get(id)
+            .ok_or_else(|| unauthenticated("the access key was revoked").because(Reason::Revoked))?;
         let identity = Identity::new(
             document.caller_of(key)?,
             format!("key {id}"),
-            authority.to_owned(),
-            Some(authority.to_owned()),
+            authority.clone(),
+            Some(authority.to_string()),
         );
         let secret_id = key.s3.as_ref().map(|it| secret_id(&self.data_key(), it));
         Ok(Identity {
@@ -299,25 +315,30 @@ impl Authenticator {
     }
 
     /// Errors if the key or issuer that vouches for a token or grant is gone.
-    pub(crate) fn check_authority(&self, authority: &str, document: &Document) -> Result<(), Error> {
-        let stands = match authority.split_once(':') {
-            Some(("key", id)) => {
+    pub(crate) fn check_authority(&self, authority: &Authority, document: &Document) -> Result<(), Error> {
+        let stands = match authority {
+            Authority::Key(id) => {
                 document.keys.get(id).map(|key| self.expiry_of(key, document)).transpose()?.is_some()
             }
-            Some(("issuer", _)) => document.issuers.iter().any(|(name, issuer)| {
-                self.data_key().each().any(|key| Self::issuer_authority(&key, name, issuer) == authority)
+            Authority::IssuerKeys(_) => document.issuers.iter().any(|(name, issuer)| {
+                self.data_key().each().any(|key| Self::issuer_authority(&key, name, issuer) == *authority)
             }),
-            Some(("issuer-name", name)) => document.issuers.contains_key(name),
-            None => authority == "root",
-            _ => self.keys.read().with_authority(authority).is_some(),
+            Authority::Issuer(name) => document.issuers.contains_key(name),
+            Authority::Root => true,
+            Authority::Nobody => false,
+            Authority::RootKey(_) => self.keys.read().with_authority(authority).is_some(),
         };
-        if stands { Ok(()) } else { Err(unauthenticated("the key or issuer behind this token was revoked")) }
+        if stands {
+            Ok(())
+        } else {
+            Err(unauthenticated("the key or issuer behind this token was revoked").because(Reason::Revoked))
+        }
     }
 
     /// Depends on where the keys come from, so that replacing a leaked secret ends the URLs signed under it.
-    fn issuer_authority(data_key: &DataKey, name: &str, issuer: &StoredIssuer) -> String {
+    fn issuer_authority(data_key: &DataKey, name: &str, issuer: &StoredIssuer) -> Authority {
         let source = [name, &issuer.url, &issuer.jwks_url, &issuer.public_key, &issuer.secret].join("\0");
-        format!("issuer:{}", &data_key.mac("holdfast issuer id", source.as_bytes()).to_hex()[..16])
+        Authority::IssuerKeys(data_key.mac("holdfast issuer id", source.as_bytes()).to_hex()[..16].to_owned())
     }
 
     fn access_key(&self, token: &str, settings: &Snapshot) -> Result<Identity, Error> {
@@ -327,7 +348,7 @@ impl Authenticator {
                 "the access key does not belong to this cluster, or is from before its data key was rotated",
             ));
         }
-        self.key_of(&format!("key:{id}"), &settings.document)
+        self.key_of(&Authority::Key(id.to_owned()), &settings.document)
     }
 
     /// Errors if it has passed, or the key is disabled or retired. All that holds of its parent too.
@@ -341,15 +362,17 @@ impl Authenticator {
             _ if key.is_retired(&self.data_key()) => {
                 Err(unauthenticated("the access key is from before the data key was rotated"))
             }
-            Some(at) if at <= self.ambient.unix_ms() => Err(unauthenticated("the access key has expired")),
+            Some(at) if at <= self.ambient.unix_ms() => {
+                Err(unauthenticated("the access key has expired").because(Reason::Expired))
+            }
             at => Ok(at.unwrap_or(u64::MAX).min(of_parent)),
         }
     }
 
     async fn user(&self, token: &str, settings: &Snapshot, now: u64) -> Result<(Identity, u64), Error> {
         // Only to choose the issuer and the key.
-        let unverified =
-            insecure_decode::<serde_json::Value>(token).map_err(|_| unauthenticated(NO_TOKEN))?;
+        let unverified = insecure_decode::<serde_json::Value>(token)
+            .map_err(|_| unauthenticated(NO_TOKEN).because(Reason::UnknownToken))?;
         let issuer =
             settings.document.issuers.iter().find(|(_, issuer)| unverified.claims["iss"] == issuer.url);
         let (name, issuer) = issuer.ok_or_else(|| {
@@ -381,11 +404,4 @@ impl Authenticator {
         }
         Err(unauthenticated(format!("the token's signature matches no key of its issuer for {algorithm:?}")))
     }
-}
-
-fn unexpired(rights: LinkToken, key: &DataKey, kind: &str, now: u64) -> Result<Identity, Error> {
-    if rights.expires_unix_ms <= now {
-        return Err(unauthenticated(format!("the {kind} has expired")));
-    }
-    rights.into_identity(key, kind)
 }

@@ -9,7 +9,7 @@ use holdfast_core::access::{
 };
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
-use holdfast_core::error::{Code, Error};
+use holdfast_core::error::{Code, Error, Reason};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::image::ImageOptions;
@@ -25,12 +25,11 @@ use tokio::time::Instant;
 use crate::admission::limiter::{Admission, Limiter};
 use crate::authenticator::{Authenticator, NO_TOKEN, WEAK};
 use crate::context::RequestContext;
-use crate::grants::{FoundGrant, split_token};
+use crate::delegations::check::{lend, split_token};
 use crate::link::UrlRead;
 use crate::pages::{AdminOrigins, FOREIGN_PAGE, foreign_page};
 use crate::principal::Principal;
 use crate::reach::Reach;
-use crate::share_store::ShareStore;
 use crate::standby::{check_bucket, check_sharing, check_standby};
 use crate::{AUDIT, AccessOptions};
 
@@ -86,9 +85,8 @@ impl Authorizer {
         Self {
             is_enforced,
             backend: backend.clone(),
-            authenticator: options.and_then(|options| {
-                Authenticator::new(options, settings.clone(), ShareStore(backend.clone()))
-            }),
+            authenticator: options
+                .and_then(|options| Authenticator::new(options, settings.clone(), backend.clone())),
             settings,
             follows_settings: options.is_some(),
             admin_origins: options.map(|options| options.admin_origins.clone()).unwrap_or_default(),
@@ -138,9 +136,7 @@ impl Authorizer {
                 {
                     refused = Some(stale);
                 }
-                Err(Error { code: Code::Unauthenticated, message, .. })
-                    if barred.is_some() && message == NO_TOKEN =>
-                {
+                Err(Error { reason: Some(Reason::UnknownToken), .. }) if barred.is_some() => {
                     refused = self.is_enforced.then(|| unauthenticated(format!("{NO_TOKEN}, and {WEAK}")));
                 }
                 Err(error) => refused = Some(error).filter(|_| self.is_enforced),
@@ -158,7 +154,7 @@ impl Authorizer {
         if let Some(identity) = principal.identity().filter(|_| self.is_enforced)
             && let Some(named) = named.flatten().or(identity.signed_through())
         {
-            let lent = Box::pin(FoundGrant::lend(self, identity, named)).await;
+            let lent = Box::pin(lend(self, identity, named)).await;
             principal.identity = Some(Arc::new(lent.map_err(|error| self.logged(principal, error))?));
         }
         Ok(admission)
@@ -219,13 +215,10 @@ impl Authorizer {
         verb: Verb,
     ) -> Result<Reach, Error> {
         let permit = self.permit(context, &name.bucket, name.key.as_str(), &[verb]).await?;
-        let hash = context.principal.identity().and_then(|identity| {
-            if permit.is_lent { identity.grant.as_ref()?.hash() } else { identity.share.as_ref()?.hash }
-        });
-        let version = match self.caller(context) {
-            Caller::Link(link) if verb == Verb::Read => link.view.version,
-            _ => None,
-        };
+        let caller = self.caller(context);
+        let of_url = if let Caller::Link(link) = caller { link.delegation.pin } else { Default::default() };
+        let hash = caller.grant().filter(|_| permit.is_lent).map_or(of_url.hash, |grant| grant.pin.hash);
+        let version = of_url.view.version.filter(|_| verb == Verb::Read);
         Ok(Reach::new(permit.is_own_only, self, &context.principal, verb).only(version, hash))
     }
 
@@ -321,6 +314,8 @@ impl Authorizer {
         let policy = settings.policy(action.bucket);
         let message = match decide_image(policy, self.caller(context), &context.principal.image) {
             Ok(()) => return Ok(permit),
+            // A folder link that is limited to one size still lists its folder.
+            Err(_) if verbs == [Verb::List] => return Ok(permit),
             Err(ImageDenial::Unsigned) => {
                 "this URL opens only the picture size that it was signed for".to_owned()
             }
@@ -330,7 +325,8 @@ impl Authorizer {
                 policy.image_sizes
             ),
         };
-        Err(self.logged(&context.principal, Error::owned(Code::Forbidden, message)))
+        Err(self
+            .logged(&context.principal, Error::owned(Code::Forbidden, message).because(Reason::PictureSize)))
     }
 
     /// Errors unless the caller may make this write.
@@ -470,14 +466,11 @@ impl Authorizer {
         // A revocation also ends a transfer that is under way.
         if let (Some(authenticator), Some(identity)) = (&self.authenticator, &principal.identity) {
             authenticator.check_authority(&identity.authority, &settings.document)?;
-            if identity.share.is_some() || identity.grant.is_some() {
+            if let Some(stored) = &identity.stored {
                 check_sharing(&settings.document, bucket)?;
-            }
-            if let Some(share) = &identity.share {
-                Box::pin(authenticator.shares.confirm(share)).await?;
-            }
-            if let Some(grant) = &identity.grant {
-                Box::pin(grant.confirm(self, &identity.caller, &settings)).await?;
+                if !stored.is_fresh() {
+                    Box::pin(stored.recheck(authenticator, &settings, &identity.caller)).await?;
+                }
             }
         }
         Ok(settings)
@@ -496,6 +489,17 @@ impl Authorizer {
     /// Errors if only a mirror may change the bucket's links and grants.
     pub async fn check_sharing(&self, principal: &Principal, bucket: &BucketName) -> Result<(), Error> {
         check_sharing(&self.settings_for(principal, bucket).await?.document, bucket)
+    }
+
+    /// Errors if only a mirror may write to the bucket, or the caller is a mirror.
+    pub fn check_not_standby(
+        &self,
+        settings: &Snapshot,
+        principal: &Principal,
+        bucket: &BucketName,
+    ) -> Result<(), Error> {
+        check_standby(&settings.document, principal, bucket, "", true)?;
+        check_sharing(&settings.document, bucket)
     }
 
     async fn confirm_settings(&self, context: &RequestContext, bucket: &BucketName) -> Result<(), Error> {
@@ -526,6 +530,10 @@ pub fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> Error {
             format!("the page's origin is not among the cors_origins of bucket {}", action.bucket),
         ),
         (Denial::Size(max), _) => (Code::TooLarge(max), format!("{name} may have at most {max} bytes")),
+        (Denial::Website, _) => (
+            Code::Forbidden,
+            format!("bucket {} is a website, so no grant lets a user change its files", action.bucket),
+        ),
         (Denial::Type, _) => (
             Code::Forbidden,
             format!("the type {:?} is not allowed for {name}", action.content_type.unwrap_or_default()),
@@ -534,11 +542,13 @@ pub fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> Error {
             Code::Forbidden,
             format!(
                 "neither a rule nor the grant as {} of {} allows this user to {verb} {name}",
-                grant.role.name(),
-                grant.path
+                grant.role().name(),
+                grant.path.as_str()
             ),
         ),
-        (Denial::NoGrant, Caller::Link(link)) if link.is_folder && !link.verbs.contains(&action.verb) => {
+        (Denial::NoGrant, Caller::Link(link))
+            if link.delegation.path.is_folder() && !link.delegation.verbs.contains(&action.verb) =>
+        {
             (Code::Forbidden, format!("this link may not {verb} its folder: add a file's name to it"))
         }
         (Denial::NoGrant, Caller::Anonymous) => {
@@ -555,7 +565,7 @@ pub fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> Error {
         (Denial::NoGrant, Caller::User { .. }) => {
             (Code::Forbidden, format!("no rule allows this user to {verb} {name}"))
         }
-        (Denial::NoGrant, Caller::Link(link)) if link.verbs.contains(&Verb::Share) => (
+        (Denial::NoGrant, Caller::Link(link)) if link.delegation.verbs.contains(&Verb::Share) => (
             Code::Forbidden,
             format!("this share link is not for {name}, or its creator may no longer share that"),
         ),

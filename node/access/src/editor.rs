@@ -27,8 +27,8 @@ use tokio::time::Instant;
 use crate::authenticator::{issued_token, key_token};
 use crate::authorizer::Authorizer;
 use crate::context::RequestContext;
+use crate::delegations::end_with_bucket;
 use crate::explain::explain;
-use crate::share_store::ShareStore;
 use crate::transfer::Transfer;
 
 pub(crate) const KEY_NAME_BYTES_MAX: usize = 128;
@@ -120,7 +120,7 @@ impl<'a> SettingsEditor<'a> {
                 removed(document.remove_bucket(&name), "bucket")
             })
             .await;
-        ShareStore(self.backend.clone()).remove_all(&BucketName::new(&name)?, changed).await
+        end_with_bucket(self.backend.clone(), &BucketName::new(&name)?, changed).await
     }
 
     /// Creates an access key.

@@ -4,7 +4,8 @@ use std::future::ready;
 use std::sync::Arc;
 
 use holdfast_core::access::{
-    Action, Caller, Claims, DEFAULT_ISSUER, Miss, Permit, Rule, Verb, decide, depends_on_acl, takes_over,
+    Action, Authority, Caller, Claims, DEFAULT_ISSUER, Miss, Permit, Rule, Verb, decide, depends_on_acl,
+    takes_over,
 };
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
@@ -16,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::authenticator::TOKEN_BYTES_MAX;
 use crate::authorizer::{Authorizer, refusal};
-use crate::grants::{FoundGrant, split_token};
+use crate::delegations::check::{lend, split_token};
 use crate::principal::Identity;
 
 pub(crate) async fn explain(
@@ -88,7 +89,7 @@ pub(crate) async fn explain(
             }
             _ => "the request is within that",
         };
-        format!("grant: {} of {:?}; {verdict}", grant.role.name(), grant.path)
+        format!("grant: {} of {:?}; {verdict}", grant.role().name(), grant.path.as_str())
     }));
     lines.extend(policy.rules.is_empty().then(|| format!("bucket {bucket} has no rules")));
     lines.extend(
@@ -113,7 +114,7 @@ async fn caller_of(
     let (named, token) = split_token(&request.token);
     let identity = identity_of(authorizer, request, token).await?;
     match grant.map(|id| (&*request.bucket, id)).or(named).or(identity.signed_through()) {
-        Some(named) => Ok(FoundGrant::lend(authorizer, &identity, named).await?.caller),
+        Some(named) => Ok(lend(authorizer, &identity, named).await?.caller),
         None => Ok(identity.caller.clone()),
     }
 }
@@ -123,7 +124,7 @@ async fn identity_of(
     request: &v1::ExplainRequest,
     token: &str,
 ) -> Result<Arc<Identity>, Error> {
-    let assumed = |caller| Ok(Arc::new(Identity::new(caller, String::new(), String::new(), None)));
+    let assumed = |caller| Ok(Arc::new(Identity::new(caller, String::new(), Authority::Nobody, None)));
     if !token.is_empty() {
         let authenticator = authorizer
             .authenticator

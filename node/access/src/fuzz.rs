@@ -20,7 +20,7 @@ pub fn access(input: &str) {
     ] {
         assert!(LinkToken::verify_granted(key, &DataKey::new([7; 32]), &read).is_none());
     }
-    assert!(crate::share_store::verified_id(&DataKey::new([7; 32]), &name.bucket, key).is_none());
+    assert!(crate::delegations::link_row::verified_id(&DataKey::new([7; 32]), &name.bucket, key).is_none());
     drop((parse_key_set(json.as_bytes()), node_backend::request::list_query("b", json, "/", key, 0)));
     let claims = flatten_claims(serde_json::from_str(json).unwrap_or_default());
     let Ok(policy) = parse_bucket_config(config) else { return };

@@ -7,6 +7,7 @@ pub mod admission;
 pub mod authenticator;
 pub mod authorizer;
 pub mod context;
+pub mod delegations;
 pub mod editor;
 mod explain;
 #[cfg(fuzzing)]
@@ -23,7 +24,6 @@ pub mod receivers;
 pub mod redact;
 mod root_keys;
 pub mod session;
-pub mod share_store;
 pub mod signer;
 mod standby;
 mod transfer;
@@ -49,6 +49,8 @@ pub struct AccessOptions {
     pub node_names: Vec<String>,
     /// Whether clients can reach the node beyond loopback.
     pub is_exposed: bool,
+    /// Whether the node runs as `server`, and so reads a session's policy as MinIO does.
+    pub is_minio: bool,
     /// Whether a weak secret works there too, for callers at private addresses.
     pub allows_weak_secrets: bool,
     /// Whether objects and the cluster's state are protected. The settings are whenever there is a data key.

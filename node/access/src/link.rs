@@ -1,13 +1,16 @@
-//! The rights that a URL carries, and two of their tokens.
+//! The released encoding of a [`Delegation`], and the two tokens that carry one. Rows hold it too.
 //!
 //! A signed URL's is `hfs_`, then the keyed BLAKE3 of the content and the content, in base64url. A signer's is `hfg_`, the content
 //! in base64url, a dot and the URL's MAC. Its content needs no MAC of its own, because the signer's secret is derived from it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use holdfast_core::access::{Caller, Link, View, folder_mac};
+use holdfast_core::access::{
+    Audience, Authority, Caller, Delegation, LentRules, Link, Path, Pin, View, folder_mac,
+};
 use holdfast_core::error::Error;
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use node_settings::data_key::DataKey;
@@ -15,6 +18,7 @@ use node_settings::data_key::{FormerKey, OWNER};
 use node_settings::document::parse_verbs;
 use prost::Message as _;
 
+use crate::delegations::check::noun;
 use crate::principal::Identity;
 
 pub(crate) const LINK_PREFIX: &str = "hfs_";
@@ -22,7 +26,7 @@ pub(crate) const GRANT_PREFIX: &str = "hfg_";
 const PURPOSE: &str = "holdfast signed URL";
 const SECRET_PURPOSE: &str = "holdfast signer secret";
 
-/// See [`Link`] and [`Identity`] for the fields.
+/// See [`Delegation`] and [`Identity`] for the fields.
 #[derive(Clone, prost::Message)]
 pub struct LinkToken {
     #[prost(string, tag = "1")]
@@ -36,7 +40,7 @@ pub struct LinkToken {
     pub expires_unix_ms: u64,
     #[prost(uint64, optional, tag = "5")]
     pub max_size: Option<u64>,
-    /// The signer's.
+    /// An [`Authority`] as text.
     #[prost(string, tag = "6")]
     pub authority: String,
     #[prost(bytes = "vec", tag = "7")]
@@ -153,28 +157,37 @@ impl LinkToken {
         self
     }
 
-    /// See [`Link::rules`].
-    pub(crate) fn rules(&self) -> Option<Vec<(u64, usize)>> {
-        self.rests_on_rules.then(|| self.rules.iter().map(|(id, prefix)| (*id, *prefix as usize)).collect())
+    pub(crate) fn set_rules(&mut self, rules: Option<LentRules>) {
+        self.rests_on_rules = rules.is_some();
+        self.rules = rules.into_iter().flatten().map(|(id, length)| (id, length as u32)).collect();
     }
 
-    /// `kind` names it in the log.
-    pub(crate) fn into_identity(self, key: &DataKey, kind: &str) -> Result<Identity, Error> {
-        let rules = self.rules();
-        let link = Link {
-            bucket: self.bucket,
-            key: self.key,
-            is_folder: self.is_folder,
-            grant: None,
+    /// The rights that it gives its bearer.
+    pub(crate) fn delegation(&self) -> Result<Delegation, Error> {
+        let rules = self.rules.iter().map(|(id, length)| (*id, *length as usize));
+        Ok(Delegation {
+            authority: Authority::decode(&self.authority),
+            rules: self.rests_on_rules.then(|| rules.collect()),
+            bucket: self.bucket.clone(),
+            path: Path::new(self.key.clone(), self.is_folder),
             verbs: parse_verbs(&self.verbs)?,
-            view: parse_view(&self.version, &self.image)?,
+            pin: Pin {
+                view: parse_view(&self.version, &self.image)?,
+                hash: self.hash.first_chunk().copied(),
+            },
             max_size: self.max_size,
-            rules,
-        };
-        let label = format!("{kind} of {}", UploadId::from_slice(&self.signer)?);
+            audience: Audience::Bearer,
+            expires_unix_ms: self.expires_unix_ms,
+        })
+    }
+
+    /// The identity of its bearer, who has `delegation`.
+    pub(crate) fn into_identity(self, delegation: Arc<Delegation>, key: &DataKey) -> Result<Identity, Error> {
+        let label = format!("{} of {}", noun(&delegation), UploadId::from_slice(&self.signer)?);
         let owner =
             self.owner.or_else(|| String::from_utf8(key.derived(OWNER).unseal(&self.sealed_owner?)?).ok());
-        let identity = Identity::new(Caller::Link(link), label, self.authority, owner);
+        let authority = delegation.authority.clone();
+        let identity = Identity::new(Caller::Link(Link { delegation, grant: None }), label, authority, owner);
         Ok(Identity { expires_unix_ms: self.expires_unix_ms, through: self.through, ..identity })
     }
 }

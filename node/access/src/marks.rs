@@ -12,9 +12,8 @@ use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::system_table::SystemTable;
 use node_backend::backend::Backend;
 use node_backend::request::{Head, invalid, object_of};
+use node_backend::system_rows::row_name;
 use tokio::time::Instant;
-
-use crate::share_store::name_of;
 
 const FOLDER: &str = "marks/";
 const FIELD: &str = "mark";
@@ -86,7 +85,7 @@ async fn make_space(backend: &Arc<dyn Backend>, deadline: Instant) -> Result<(),
     }
     marks.sort();
     for (_, key) in marks.iter().rev().skip(MARKS_MAX - 1) {
-        backend.delete_row(name_of(key.as_str())?, Condition::Always, deadline).await?;
+        backend.delete_row(row_name(key.as_str())?, Condition::Always, deadline).await?;
     }
     Ok(())
 }

@@ -5,18 +5,18 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::access::{Caller, Claims};
+use holdfast_core::access::{Authority, Caller, Claims, Delegation};
 use holdfast_core::admission::Account;
 use holdfast_core::attribute::{Attribute, take_attributes};
-use holdfast_core::ids::UploadId;
+use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::image::ImageOptions;
 use holdfast_core::record::Object;
 use node_settings::jwt::claims_bytes;
 
 use crate::AUDIT;
 use crate::admission::Transit;
-use crate::grants::FoundGrant;
-use crate::share_store::FoundShare;
+use crate::delegations::check::InUse;
+use crate::delegations::uploads;
 
 /// Who makes a request, and from where. Only `ObjectApi::admit` makes one that is not anonymous.
 #[derive(Clone, Debug, Default)]
@@ -58,8 +58,8 @@ pub struct Identity {
     pub(crate) key_name: Option<String>,
     /// A hash of the label.
     pub id: u128,
-    /// What vouches for it: `root:ID`, `key:ID` or `issuer:ID`; for a share link, `root` and `issuer-name:NAME` instead.
-    pub(crate) authority: String,
+    /// The credential that vouches for it.
+    pub(crate) authority: Authority,
     /// The owner of the objects that it puts. A signed URL has its signer's, if it needs one.
     pub(crate) owner: Option<String>,
     /// When its token expires.
@@ -68,15 +68,18 @@ pub struct Identity {
     pub is_session: bool,
     /// Changes with the imported secret of its key.
     pub secret_id: Option<String>,
-    /// If it is a share link.
-    pub(crate) share: Option<Arc<FoundShare>>,
-    /// The id of the grant that its token names. That gives it nothing until `grant` is set.
+    /// The share link or grant that it uses.
+    pub(crate) stored: Option<Arc<InUse>>,
+    /// Its URL names a key that the link's file had before a rename.
+    pub(crate) names_former_key: bool,
+    /// The id of the grant that its token names. That gives it nothing until `stored` is set.
     pub(crate) through: Option<String>,
-    pub(crate) grant: Option<Arc<FoundGrant>>,
+    /// Every node gives its uploads the tag of its grant.
+    pub(crate) tags_uploads: bool,
 }
 
 impl Identity {
-    pub(crate) fn new(caller: Caller, label: String, authority: String, owner: Option<String>) -> Self {
+    pub(crate) fn new(caller: Caller, label: String, authority: Authority, owner: Option<String>) -> Self {
         Self {
             caller,
             id: hash128(&[label.as_bytes()]),
@@ -87,13 +90,14 @@ impl Identity {
             expires_unix_ms: u64::MAX,
             is_session: false,
             secret_id: None,
-            share: None,
+            stored: None,
+            names_former_key: false,
             through: None,
-            grant: None,
+            tags_uploads: false,
         }
     }
 
-    pub(crate) fn of_user(issuer: String, claims: Claims, authority: String) -> Self {
+    pub(crate) fn of_user(issuer: String, claims: Claims, authority: Authority) -> Self {
         let name = format!("{issuer}:{}", claims["sub"][0]);
         Self::new(
             Caller::User { issuer, claims, grant: None },
@@ -107,7 +111,11 @@ impl Identity {
     pub(crate) fn bytes(&self) -> usize {
         let rights = match &self.caller {
             Caller::User { claims, .. } => claims_bytes(claims),
-            Caller::Link(link) => link.key.len() + 16 * link.rules.as_ref().map_or(0, Vec::len),
+            Caller::Link(link) => {
+                size_of::<Delegation>()
+                    + link.delegation.path.as_str().len()
+                    + 16 * link.delegation.rules.as_ref().map_or(0, Vec::len)
+            }
             Caller::Key(rights) => rights.bytes(),
             Caller::Anonymous | Caller::Monitor | Caller::Backup | Caller::Admin => 0,
         };
@@ -174,7 +182,7 @@ impl Principal {
         let identity = self.identity.as_ref()?;
         match &identity.caller {
             // It may be revoked at any time.
-            _ if identity.share.is_some() => Some(0),
+            _ if identity.stored.as_ref().is_some_and(|it| !it.delegation.is_grant()) => Some(0),
             Caller::Link(_) => Some(identity.expires_unix_ms.saturating_sub(now_unix_ms) / 1000),
             _ => None,
         }
@@ -184,7 +192,7 @@ impl Principal {
     pub fn key_expires_unix_ms(&self) -> u64 {
         self.identity
             .as_ref()
-            .filter(|it| it.authority.starts_with("key:"))
+            .filter(|it| it.authority.key_id().is_some())
             .map_or(u64::MAX, |it| it.expires_unix_ms)
     }
 
@@ -226,10 +234,25 @@ impl Principal {
 
     /// The prefix of its folder link.
     pub fn folder(&self) -> Option<&str> {
-        match self.caller() {
-            Caller::Link(link) if link.is_folder => Some(&link.key),
-            _ => None,
-        }
+        self.folder_link().map(|link| link.path.as_str())
+    }
+
+    /// The picture variant that its folder link is limited to. The relative URLs below such a link cannot repeat it.
+    pub fn folder_image(&self) -> ImageOptions {
+        self.folder_link().map(|link| link.pin.view.image).unwrap_or_default()
+    }
+
+    /// The object that the name in its URL stands for. A share link follows its file when the folder is renamed.
+    pub fn present_name(&self, in_url: ObjectName) -> ObjectName {
+        let moved = self.identity().filter(|it| it.names_former_key).and_then(|it| it.stored.as_ref());
+        moved
+            .and_then(|it| ObjectName::new(&it.delegation.bucket, it.delegation.path.as_str()).ok())
+            .unwrap_or(in_url)
+    }
+
+    fn folder_link(&self) -> Option<&Delegation> {
+        let Caller::Link(link) = self.caller() else { return None };
+        Some(&*link.delegation).filter(|link| link.path.is_folder())
     }
 
     pub fn owner(&self) -> Option<&str> {
@@ -277,9 +300,13 @@ impl Principal {
 
     /// The stored id of this caller's upload. Other writers of the key may guess `upload`, and still reach another one.
     pub fn own_upload(&self, upload: UploadId) -> UploadId {
-        self.identity
+        let Some(identity) = &self.identity else { return upload };
+        let own = UploadId(hash128(&[&identity.id.to_be_bytes(), &upload.to_bytes()]));
+        identity
+            .through
             .as_ref()
-            .map_or(upload, |identity| UploadId(hash128(&[&identity.id.to_be_bytes(), &upload.to_bytes()])))
+            .filter(|_| identity.tags_uploads)
+            .map_or(own, |grant| uploads::tagged(own, grant))
     }
 
     pub fn log_action(&self, action: &str, subject: &str) {

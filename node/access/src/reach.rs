@@ -79,7 +79,8 @@ impl Reach {
         self.check_covered(name, entry.version, Some(&entry.object))
     }
 
-    fn check_covered(
+    /// The same for a listed object.
+    pub fn check_covered(
         &self,
         name: &ObjectName,
         version: Version,

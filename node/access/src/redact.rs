@@ -22,7 +22,7 @@ pub fn redact<'a>(
     }
     let (settings, bucket, caller) = (authorizer.settings.last_known(), bucket.as_str(), principal.caller());
     let policy = settings.policy(bucket);
-    let pin = principal.identity().and_then(|identity| identity.grant.as_ref()?.hash());
+    let pin = caller.grant().and_then(|grant| grant.pin.hash);
     for (key, object) in objects {
         let read =
             Action { bucket, key: key.as_str(), verb: Verb::Read, size: 0, content_type: None, origin: None };

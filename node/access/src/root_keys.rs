@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_core::access::Caller;
+use holdfast_core::access::{Authority, Caller};
 use node_settings::data_key::DataKey;
 
 use crate::principal::Identity;
@@ -28,7 +28,7 @@ impl RootKeys {
                 let root = Identity::new(
                     Caller::Admin,
                     "root key".to_owned(),
-                    format!("root:{id}"),
+                    Authority::RootKey(id.to_owned()),
                     Some("root".to_owned()),
                 );
                 let key_name = Some(format!("root-{}", &id[..6]));
@@ -42,7 +42,7 @@ impl RootKeys {
         self.roots.iter().find(|(own, _)| *own == hash).map(|(_, root)| root.clone())
     }
 
-    pub(crate) fn with_authority(&self, authority: &str) -> Option<&Identity> {
-        self.roots.iter().map(|(_, root)| &**root).find(|root| root.authority == authority)
+    pub(crate) fn with_authority(&self, authority: &Authority) -> Option<&Identity> {
+        self.roots.iter().map(|(_, root)| &**root).find(|root| root.authority == *authority)
     }
 }

@@ -3,8 +3,8 @@
 //! Presigned URLs show the token, so by itself it opens nothing. A valid signature yields a bearer token, which never leaves the node.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
-use holdfast_core::access::{Caller, Claims};
-use holdfast_core::error::{Code, Error};
+use holdfast_core::access::{Authority, Caller, Claims};
+use holdfast_core::error::{Code, Error, Reason};
 use holdfast_core::feature_level::FeatureLevel;
 use node_backend::request::{invalid, unauthenticated};
 use node_settings::credentials::S3Key;
@@ -41,7 +41,7 @@ pub struct TemporaryKey {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Session {
-    /// As in [`Identity`].
+    /// An [`Authority`] as text.
     authority: String,
     expires_unix_ms: u64,
     /// Its issuer's name, and the claims that rules use. `None`: it has the present rights of the key that is its authority.
@@ -78,7 +78,7 @@ pub async fn assume(
         return Err(invalid("DurationSeconds is 1 to 43200"));
     };
     let mut session = Session {
-        authority: identity.authority.clone(),
+        authority: identity.authority.to_string(),
         expires_unix_ms: (authorizer.backend.ambient().unix_ms() + 1000 * lifetime_s)
             .min(principal.key_expires_unix_ms()),
         user: None,
@@ -127,17 +127,19 @@ impl Session {
         authenticator: &Authenticator,
         document: &Document,
     ) -> Result<Identity, Error> {
+        let authority = Authority::decode(&self.authority);
         let identity = match self.user.clone() {
-            Some((issuer, claims)) => Identity::of_user(issuer, claims, self.authority.clone()),
-            None => authenticator.key_of(&self.authority, document)?,
+            Some((issuer, claims)) => Identity::of_user(issuer, claims, authority.clone()),
+            None => authenticator.key_of(&authority, document)?,
         };
-        let imported = self.authority.strip_prefix("key:").and_then(|id| document.keys.get(id)?.s3.as_ref());
+        let imported = authority.key_id().and_then(|id| document.keys.get(id)?.s3.as_ref());
         if authenticator.data_key().each().all(|key| imported.map(|it| secret_id(&key, it)) != self.secret_id)
         {
             return Err(unauthenticated("the key behind this session has a new secret"));
         }
-        let caller =
-            self.policy.iter().try_fold(identity.caller, |caller, policy| narrowed(caller, [policy]))?;
+        let caller = self.policy.iter().try_fold(identity.caller, |caller, policy| {
+            narrowed(caller, [policy], authenticator.session_dialect)
+        })?;
         Ok(Identity {
             caller,
             is_session: true,
@@ -153,7 +155,7 @@ impl Session {
             serde_json::from_slice::<Self>(&data_key.derived(PURPOSE).unseal(&sealed)?).ok()
         }) {
             Some(session) if session.expires_unix_ms <= now_unix_ms => {
-                Err(unauthenticated("the session token has expired"))
+                Err(unauthenticated("the session token has expired").because(Reason::Expired))
             }
             session => session.ok_or(ALTERED),
         }

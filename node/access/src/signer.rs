@@ -1,6 +1,6 @@
 //! Signs URLs and makes signers, within the rights of their caller.
 
-use holdfast_core::access::{Caller, SignerTerm, Verb};
+use holdfast_core::access::{Caller, Delegation, LENT_LIFETIME_S_MAX, SignerTerm, Verb};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, KEY_BYTES_MAX, ObjectName};
@@ -36,8 +36,13 @@ pub async fn sign(
         return Err(invalid("a signed URL with image options can only read"));
     }
     let expires_unix_ms = now_unix_ms + 1000 * if expires_in_s == 0 { LINK_S_DEFAULT } else { expires_in_s };
-    let expires_unix_ms = expires_unix_ms.min(context.principal.key_expires_unix_ms());
-    let token = delegate(authorizer, context, &name.bucket, &key, &verbs).await?.map(|(link, data_key)| {
+    let mut expires_unix_ms = expires_unix_ms.min(context.principal.key_expires_unix_ms());
+    let delegated = delegate(authorizer, context, &name.bucket, &key, &verbs).await?;
+    if let Some(grant) = lender(context, delegated.as_ref()) {
+        expires_unix_ms =
+            expires_unix_ms.min(now_unix_ms + 1000 * LENT_LIFETIME_S_MAX).min(grant.expires_unix_ms);
+    }
+    let token = delegated.map(|(link, data_key)| {
         let max_size = Some(max_size).filter(|max| *max > 0);
         LinkToken { expires_unix_ms, max_size, ..link }.viewing(&view).sign(&data_key)
     });
@@ -59,8 +64,13 @@ pub async fn create_signer(
         return Err(invalid("a prefix has at most 1024 bytes, and no control characters"));
     }
     let phase = authorizer.pseudonym(&context.principal) as u64;
-    let SignerTerm { renews_unix_ms, expires_unix_ms } =
-        SignerTerm::new(now_unix_ms, expires_in_s, window_s, phase)?;
+    let mut term = SignerTerm::new(now_unix_ms, expires_in_s, window_s, phase)?;
+    let delegated = delegate(authorizer, context, &BucketName::new(&bucket)?, &prefix, &[Verb::Read]).await?;
+    if let Some(grant) = lender(context, delegated.as_ref()) {
+        term = SignerTerm::lent(now_unix_ms, expires_in_s, window_s, phase)?;
+        term.expires_unix_ms = term.expires_unix_ms.min(grant.expires_unix_ms);
+    }
+    let SignerTerm { renews_unix_ms, expires_unix_ms } = term;
     let expires_unix_ms = expires_unix_ms.min(context.principal.key_expires_unix_ms());
     let mut response = v1::CreateSignerResponse {
         expires_unix_ms,
@@ -68,13 +78,20 @@ pub async fn create_signer(
         has_folders: authorizer.backend.feature_level() >= FeatureLevel::PINS,
         ..Default::default()
     };
-    let delegated = delegate(authorizer, context, &BucketName::new(&bucket)?, &prefix, &[Verb::Read]).await?;
     if let Some((link, data_key)) = delegated {
         check_level(authorizer)?;
         let (grant, secret) = LinkToken { expires_unix_ms, ..link }.grant(&data_key);
         (response.grant, response.secret) = (grant, secret.to_vec().into());
     }
     Ok(response)
+}
+
+/// The grant that a new URL depends on.
+fn lender<'a>(
+    context: &'a RequestContext,
+    delegated: Option<&(LinkToken, DataKey)>,
+) -> Option<&'a Delegation> {
+    context.principal.caller().grant().filter(|_| delegated.is_some_and(|(link, _)| link.through.is_some()))
 }
 
 /// Errors unless every node enforces all that a URL can carry.
@@ -95,6 +112,15 @@ pub fn check_level_4(authorizer: &Authorizer) -> Result<(), Error> {
         return Ok(());
     }
     Err(invalid("grants and folder links need cluster feature level 4: upgrade every node"))
+}
+
+/// Errors unless every node knows that a link or grant can change.
+pub fn check_level_5(authorizer: &Authorizer, feature: &str) -> Result<(), Error> {
+    authorizer.backend.ready()?;
+    if authorizer.backend.feature_level() >= FeatureLevel::MERGE {
+        return Ok(());
+    }
+    Err(invalid(format!("{feature} needs cluster feature level 5: upgrade every node")))
 }
 
 /// The caller's right to `verbs` on a key or prefix, for a URL to carry. Errors unless it has them all. `None`: the caller has
@@ -130,26 +156,24 @@ pub async fn delegate(
         return Err(authorizer
             .logged(&context.principal, Error::new(Code::Forbidden, "a signed URL cannot sign another")));
     }
-    let rests_on_rules = !verbs.iter().all(|verb| signer.caller.has_in_scope(bucket.as_str(), key, *verb));
     let settings = authorizer.settings_for(&context.principal, bucket).await?;
-    let rules = settings
-        .policy(bucket.as_str())
-        .rules
-        .iter()
-        .filter_map(|rule| Some((rule.id, rule.covers(&signer.caller, key).ok()? as u32)))
-        .collect();
     let mut link = LinkToken {
         bucket: bucket.to_string(),
         key: key.to_owned(),
         verbs: verbs.iter().map(|verb| verb.name().to_owned()).collect(),
-        authority: signer.authority.clone(),
+        authority: signer.authority.to_string(),
         signer: authorizer.pseudonym(&context.principal).to_be_bytes().into(),
-        rests_on_rules,
-        rules,
         owner: signer.owner.clone().filter(|_| needs_owner),
         through: signer.through.clone().filter(|_| is_lent),
         ..LinkToken::default()
     };
+    link.set_rules(Delegation::rules_of(
+        settings.policy(bucket.as_str()),
+        &signer.caller,
+        bucket.as_str(),
+        key,
+        verbs,
+    ));
     if authorizer.backend.feature_level() >= FeatureLevel::PINS {
         link.seal_owner(&authenticator.data_key());
     }

@@ -2,22 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::future::try_join_all;
 use holdfast_core::access::{Caller, Recipient, Verb};
 use holdfast_core::error::Error;
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::Query;
-use holdfast_core::system_table::SystemTable;
 use holdfast_proto::v1;
 use node_backend::page_token::{decode_page_token, encode_page_token};
-use prost::Message as _;
 
 use super::Grants;
-use super::record::StoredGrant;
+use crate::delegations::{PAGE_ROWS, Page, StoredGrant};
 
-/// Each is a quorum read.
-pub(super) const PAGE_GRANTS_MAX: usize = 100;
-const PAGE_GRANTS: Limit = Limit::new("grants in a page", PAGE_GRANTS_MAX, 1);
 /// Each is a listing.
 const PAGE_SCOPES: Limit = Limit::new("recipients in a page of grants", 20, 1);
 const READ_PER_OPERATION: usize = 4;
@@ -25,40 +19,28 @@ const READ_PER_OPERATION: usize = 4;
 impl Grants<'_> {
     pub async fn list(&self, request: v1::ListGrantsRequest) -> Result<v1::ListGrantsResponse, Error> {
         self.authorizer.check(self.context, &self.store.bucket, &request.prefix, &[Verb::Grant]).await?;
-        let (found, next_page_token) =
-            self.page([self.store.by_path(&request.prefix)].into(), &request).await?;
-        Ok(v1::ListGrantsResponse {
-            grants: found.into_iter().map(|stored| self.shown(stored)).collect(),
-            next_page_token,
-        })
+        let page = self.store.under(&request.prefix, &self.start_of(&request)?).await?;
+        self.charge(1 + page.items.len() / READ_PER_OPERATION).await?;
+        Ok(self.response(&request, page))
     }
 
     pub async fn received(&self, request: v1::ListGrantsRequest) -> Result<v1::ListGrantsResponse, Error> {
         let (issuer, claims) = self.user()?;
-        let scopes =
-            self.trusted().recipients(claims).map(|to| self.store.by_recipient(issuer, to)).collect();
-        let (mut found, next_page_token) = self.page(scopes, &request).await?;
+        let scopes = self
+            .trusted()
+            .recipients(claims)
+            .map(|to| StoredGrant::recipient_scope(self.store.bucket.as_str(), issuer, to));
+        let pointers = self.pointers(scopes.collect(), self.start_of(&request)?).await?;
+        let mut items = self.store.get_all(&pointers.items, &request.prefix).await?;
         // The loser of a race for an invitation has left a pointer.
-        found.retain(|stored| {
-            stored.is_for(self.context.principal.caller(), self.trusted())
-                && stored.stands(self.authorizer, &self.settings)
-        });
-        Ok(v1::ListGrantsResponse {
-            grants: found.into_iter().map(|stored| stored.shown).collect(),
-            next_page_token,
-        })
+        items.retain(|stored| self.is_recipient(stored) && self.stands(stored));
+        Ok(self.response(&request, Page { items, next_after: pointers.next_after }))
     }
 
     pub async fn export(&self, request: v1::ListGrantsRequest) -> Result<v1::ExportedGrants, Error> {
-        if *self.context.principal.caller() != Caller::Backup {
-            self.authorizer.check_admin(self.context)?;
-        }
-        let (found, next_page_token) = self.page([self.store.by_id("")].into(), &request).await?;
-        let records = found
-            .iter()
-            .filter(|stored| stored.shown.to.is_some())
-            .map(|stored| stored.encode_to_vec().into());
-        Ok(v1::ExportedGrants { records: records.collect(), next_page_token })
+        let (records, next_page_token) =
+            self.store.export(self.authorizer, self.context, &request.prefix, &request.page_token).await?;
+        Ok(v1::ExportedGrants { records, next_page_token })
     }
 
     pub fn whoami(&self) -> v1::WhoAmIResponse {
@@ -95,44 +77,43 @@ impl Grants<'_> {
         who
     }
 
-    /// The live grants whose ids end the keys under `scopes`, and the next page's token.
-    async fn page(
-        &self,
-        scopes: BTreeSet<String>,
-        v1::ListGrantsRequest { bucket, prefix, page_token }: &v1::ListGrantsRequest,
-    ) -> Result<(Vec<StoredGrant>, String), Error> {
-        Query::new(self.store.bucket.clone(), prefix, None, None, 1)?;
-        let after = if page_token.is_empty() {
-            String::new()
-        } else {
-            decode_page_token(bucket, prefix, ":", page_token)?
-        };
-        let (mut rows, mut next, mut listed) = (Vec::new(), None, 0);
+    /// One page of the keys under `scopes`.
+    async fn pointers(&self, scopes: BTreeSet<String>, after: String) -> Result<Page<String>, Error> {
+        let mut page = Page { items: Vec::new(), next_after: None };
+        let mut listed = 0;
         for scope in scopes {
             if after > scope && !after.starts_with(&scope) {
                 continue;
             }
-            let free = PAGE_GRANTS.get() - rows.len();
-            if next.is_some() || free == 0 || listed == PAGE_SCOPES.get() {
-                next.get_or_insert(scope);
+            let free = PAGE_ROWS.get() - page.items.len();
+            if page.next_after.is_some() || free == 0 || listed == PAGE_SCOPES.get() {
+                page.next_after.get_or_insert(scope);
                 break;
             }
-            let query = Query::new(SystemTable::bucket(), &scope, None, Some(&after), free)?;
-            let page = self.store.backend.list(query, self.store.deadline).await?;
-            rows.extend(page.objects);
-            (next, listed) = (page.next_after, listed + 1);
+            let more = self.store.backend.some_rows(&scope, &after, free, self.store.deadline).await?;
+            page.items.extend(more.objects.iter().map(|(key, ..)| key.to_string()));
+            page.next_after = more.next_after;
+            listed += 1;
         }
-        self.charge(listed + rows.len() / READ_PER_OPERATION).await?;
-        let reads = Vec::from_iter(
-            rows.iter().map(|(key, ..)| self.store.get(key.as_str().rsplit(':').next().unwrap_or_default())),
-        );
-        let found = try_join_all(reads).await?.into_iter().filter_map(|(stored, _)| stored);
-        let live = found.filter(|stored| {
-            stored.shown.path.starts_with(prefix) && stored.ends_unix_ms() > self.now_unix_ms()
-        });
-        Ok((
-            live.collect(),
-            next.map(|after| encode_page_token(bucket, prefix, ":", &after)).unwrap_or_default(),
-        ))
+        self.charge(listed + page.items.len() / READ_PER_OPERATION).await?;
+        Ok(page)
+    }
+
+    /// The key after which the requested page begins.
+    fn start_of(&self, request: &v1::ListGrantsRequest) -> Result<String, Error> {
+        Query::new(self.store.bucket.clone(), &request.prefix, None, None, 1)?;
+        match &*request.page_token {
+            "" => Ok(String::new()),
+            token => decode_page_token(&request.bucket, &request.prefix, ":", token),
+        }
+    }
+
+    fn response(&self, request: &v1::ListGrantsRequest, page: Page<StoredGrant>) -> v1::ListGrantsResponse {
+        let next =
+            page.next_after.map(|after| encode_page_token(&request.bucket, &request.prefix, ":", &after));
+        v1::ListGrantsResponse {
+            grants: page.items.into_iter().map(|stored| self.shown(stored)).collect(),
+            next_page_token: next.unwrap_or_default(),
+        }
     }
 }

@@ -1,14 +1,12 @@
 //! Grants: files and folders that are shared with other users. This file has the calls that change them.
 
-mod found;
 mod listing;
-mod record;
-mod store;
+mod role;
 
 use std::sync::Arc;
 
 use holdfast_core::access::{
-    Action, Caller, Claims, DEFAULT_ISSUER, Denial, GrantClaims, Recipient, Role, Verb, decide,
+    Action, Backing, Caller, Claims, DEFAULT_ISSUER, Denial, GrantClaims, Recipient, Role, Verb, decide,
 };
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
@@ -16,6 +14,7 @@ use holdfast_core::ids::{BucketName, ObjectName, OpId};
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
 use node_backend::request::{VERSION_GONE, invalid, object_of};
+use node_backend::system_rows::Scan;
 use node_settings::data_key::DataKey;
 use node_settings::document::Snapshot;
 use prost::Message as _;
@@ -24,15 +23,12 @@ use crate::admission::limiter::Limiter;
 use crate::authenticator::lasting_authority;
 use crate::authorizer::{Authorizer, refusal};
 use crate::context::RequestContext;
+use crate::delegations::{Import, Row as _, StoredGrant, Table};
 use crate::link::{LinkToken, parse_view};
 use crate::signer::{check_level_4, delegate};
 use crate::standby::check_sharing;
 
-pub(crate) use found::{FoundGrant, split_token};
-use record::StoredGrant;
-pub use store::sweep;
-use store::{GrantStore, ID_DIGITS};
-
+const ID_DIGITS: usize = StoredGrant::ID_DIGITS;
 /// Of one user in one bucket. Requests in flight can exceed it. Access keys have no limit.
 const USER_GRANTS_MAX: usize = 1000;
 /// With those that have ended, and wait for the sweep.
@@ -49,7 +45,7 @@ pub struct Grants<'a> {
     limiter: &'a Limiter,
     context: &'a RequestContext,
     settings: Arc<Snapshot>,
-    store: GrantStore<'a>,
+    store: Table<StoredGrant>,
 }
 
 impl<'a> Grants<'a> {
@@ -60,12 +56,9 @@ impl<'a> Grants<'a> {
         context: &'a RequestContext,
         bucket: &str,
     ) -> Result<Self, Error> {
-        let store = GrantStore {
-            backend: &authorizer.backend,
-            bucket: BucketName::new(bucket)?,
-            deadline: context.deadline,
-        };
-        let settings = authorizer.settings_for(&context.principal, &store.bucket).await?;
+        let name = BucketName::new(bucket)?;
+        let settings = authorizer.settings_for(&context.principal, &name).await?;
+        let store = Table::new(&authorizer.backend, name, &settings.document, context.deadline);
         let (caller, origin) = (authorizer.caller(context), context.principal.origin());
         let action = Action { bucket, key: "", verb: Verb::Grant, size: 0, content_type: None, origin };
         if decide(settings.policy(bucket), caller, &action) == Err(Denial::Origin) {
@@ -79,7 +72,7 @@ impl<'a> Grants<'a> {
             (ObjectName::new(&request.bucket, &request.path)?, parse_view(&request.pin_version, "")?.version);
         let mut stored = self.draft(request).await?;
         let id = &stored.shown.id;
-        if self.store.get(id).await?.1 == Condition::IfAbsent {
+        if self.store.get(id).await?.unchanged == Condition::IfAbsent {
             if !stored.shown.path.ends_with('/') {
                 let record =
                     self.authorizer.backend.head(name, self.context.deadline).await.map_err(|error| {
@@ -98,7 +91,7 @@ impl<'a> Grants<'a> {
                 }
             }
             self.check_count(&id[..ID_DIGITS / 2]).await?;
-            if self.store.put(&stored, Condition::IfAbsent).await? {
+            if self.store.insert(&stored).await? {
                 self.log("create grant", &stored);
                 return Ok(self.shown(stored));
             }
@@ -108,7 +101,7 @@ impl<'a> Grants<'a> {
             .store
             .get(id)
             .await?
-            .0
+            .row
             .ok_or_else(|| self.forbid("the grant of this request was revoked"))?;
         Ok(self.shown(made))
     }
@@ -125,15 +118,14 @@ impl<'a> Grants<'a> {
         {
             return Err(invalid("not an invitation to this bucket: check that it was copied completely"));
         }
-        // An invitation changes only when it is accepted or revoked, so the second round ends it.
         loop {
-            let (stored, unchanged) = self.store.get(id).await?;
-            let mut stored = match stored {
+            let read = self.store.get(id).await?;
+            let mut stored = match read.row.clone() {
                 None => Err("the invitation was revoked, or has expired"),
-                Some(stored) if stored.ends_unix_ms() <= self.now_unix_ms() => {
+                Some(stored) if stored.expires_unix_ms() <= self.now_unix_ms() => {
                     Err("the invitation has expired")
                 }
-                Some(stored) if stored.is_for(self.context.principal.caller(), self.trusted()) => {
+                Some(stored) if self.is_recipient(&stored) => {
                     return Ok(stored.shown);
                 }
                 Some(stored) if stored.shown.to.is_some() => Err("another user has accepted this invitation"),
@@ -143,7 +135,7 @@ impl<'a> Grants<'a> {
                 Some(stored) if self.is_creator(&stored) => {
                     Err("this is your own invitation: send it to somebody else")
                 }
-                Some(stored) if !stored.stands(self.authorizer, &self.settings) => {
+                Some(stored) if !self.stands(&stored) => {
                     Err("the rule or key behind this invitation is gone")
                 }
                 Some(stored) => Ok(stored),
@@ -153,7 +145,7 @@ impl<'a> Grants<'a> {
             stored.shown.accepted_email = self.email();
             stored.shown.expires_unix_ms = stored.rights.expires_unix_ms;
             self.charge(3).await?;
-            if self.store.put(&stored, unchanged).await? {
+            if self.store.replace(&read, &stored).await? {
                 self.log("accept grant", &stored);
                 return Ok(stored.shown);
             }
@@ -162,12 +154,8 @@ impl<'a> Grants<'a> {
     }
 
     pub async fn revoke(&self, request: v1::RevokeGrantRequest) -> Result<v1::RevokeGrantResponse, Error> {
-        let caller = self.authorizer.caller(self.context);
-        if !matches!(caller, Caller::Admin | Caller::Key { .. }) {
-            self.user()?;
-        }
-        check_sharing(&self.settings.document, &self.store.bucket)?;
-        let Some(stored) = self.store.get(&request.id).await?.0 else {
+        self.check_manager()?;
+        let Some(stored) = self.store.get(&request.id).await?.row else {
             return Ok(v1::RevokeGrantResponse::default());
         };
 
@@ -179,41 +167,19 @@ impl<'a> Grants<'a> {
                 "only its creator, its named recipient or a holder of the verb grant may revoke a grant",
             ));
         }
-        self.store.revoke(&stored).await?;
+        self.store.end(&stored).await?;
         self.log("revoke grant", &stored);
         Ok(v1::RevokeGrantResponse { revoked: true })
     }
 
     pub async fn import(&self, request: v1::ImportGrantsRequest) -> Result<v1::ImportGrantsResponse, Error> {
-        self.authorizer.check_editor(self.context)?;
-        check_level_4(self.authorizer)?;
-        check_sharing(&self.settings.document, &self.store.bucket)?;
-        let is_sound = |stored: &StoredGrant| {
-            let fits = |length: &u32| stored.shown.path.is_char_boundary(*length as usize);
-            stored.rights.bucket == request.bucket
-                && stored.recipient().is_some()
-                && stored.rights.rules.values().all(fits)
-        };
-        let decoded = |record: &bytes::Bytes| StoredGrant::decode(&record[..]).ok().filter(is_sound);
-        let all: Option<Vec<_>> =
-            request.records.iter().take(listing::PAGE_GRANTS_MAX).map(decoded).collect();
-        let all = all.filter(|all| all.len() == request.records.len());
-        let mut restored = Vec::new();
-        for stored in
-            all.ok_or_else(|| invalid("import at most 100 records, from an export of this bucket"))?
-        {
-            if stored.shown.path.starts_with(&request.prefix)
-                && stored.ends_unix_ms() > self.now_unix_ms()
-                && let (None, unchanged) = self.store.get(&stored.shown.id).await?
-                && (request.dry_run || self.store.put(&stored, unchanged).await?)
-            {
-                if !request.dry_run {
-                    self.log("restore grant", &stored);
-                }
-                restored.push(stored.shown);
-            }
+        let v1::ImportGrantsRequest { records, prefix, dry_run, .. } = request;
+        let restored =
+            self.store.import(self.authorizer, self.context, Import { records, prefix, dry_run }).await?;
+        if !dry_run {
+            restored.iter().for_each(|stored| self.log("restore grant", stored));
         }
-        Ok(v1::ImportGrantsResponse { restored })
+        Ok(v1::ImportGrantsResponse { restored: restored.into_iter().map(|stored| stored.shown).collect() })
     }
 
     /// The grant that a request asks for, without its pin. Errors unless it is within the caller's own rights.
@@ -267,29 +233,21 @@ impl<'a> Grants<'a> {
             },
             rights: LinkToken {
                 bucket,
-                authority: lasting_authority(creator),
+                authority: lasting_authority(creator).to_string(),
                 rests_on_rules,
                 rules,
                 expires_unix_ms,
                 ..LinkToken::default()
             },
+            ..StoredGrant::default()
         };
         if self.is_named(&stored) {
             return Err(invalid("you cannot share with yourself"));
         }
-        let stranger =
-            Caller::User { issuer: String::new(), claims: Claims::new(), grant: Some(stored.grant()?) };
-        let (bucket, key) = (self.store.bucket.as_str(), &stored.shown.path);
         let settings = self.authorizer.settings.last_known();
-        let allows = |&verb| {
-            decide(
-                settings.policy(bucket),
-                &stranger,
-                &Action { bucket, key, verb, size: 0, content_type: None, origin: None },
-            )
-            .is_ok()
-        };
-        if !verbs[1..].iter().all(allows) || !stored.stands(self.authorizer, &settings) {
+        let policy = settings.policy(self.store.bucket.as_str());
+        role::check_website(policy, role)?;
+        if stored.delegation()?.backing(policy) != Backing::All {
             return Err(self.forbid(
                 "a grant needs all its verbs from the key's own scope, or from rules without owner = true; a rule with claims must have the verb grant itself",
             ));
@@ -318,7 +276,13 @@ impl<'a> Grants<'a> {
         if self.authorizer.account(&self.context.principal).is_none() {
             return Ok(());
         }
-        let (live, all) = self.store.count(start).await?;
+        let mut rows = Scan::new(&self.store.backend, self.store.key(start));
+        let mut live = 0;
+        let mut all = 0;
+        while let Some((.., head)) = rows.next().await? {
+            live += usize::from(StoredGrant::ends_unix_ms(&head) > self.now_unix_ms());
+            all += 1;
+        }
         self.charge(3 + all / COUNTED_PER_OPERATION).await?;
         let message = match (live, all) {
             (USER_GRANTS_MAX.., _) => {
@@ -335,6 +299,14 @@ impl<'a> Grants<'a> {
     async fn charge(&self, operations: usize) -> Result<(), Error> {
         let Some(account) = self.authorizer.account(&self.context.principal) else { return Ok(()) };
         self.limiter.pace(&self.context.principal, account, operations as u32).await
+    }
+
+    /// Errors unless the caller is a user or key, and the bucket's grants can change.
+    fn check_manager(&self) -> Result<(), Error> {
+        if !matches!(self.authorizer.caller(self.context), Caller::Admin | Caller::Key { .. }) {
+            self.user()?;
+        }
+        check_sharing(&self.settings.document, &self.store.bucket)
     }
 
     /// The caller's issuer and claims.
@@ -362,10 +334,22 @@ impl<'a> Grants<'a> {
         &self.settings.policy(self.store.bucket.as_str()).grants
     }
 
+    fn is_recipient(&self, stored: &StoredGrant) -> bool {
+        let policy = self.settings.policy(self.store.bucket.as_str());
+        stored.delegation().is_ok_and(|grant| grant.is_for(policy, self.context.principal.caller()))
+    }
+
+    /// Whether the rule, key or issuer behind the grant is still there.
+    fn stands(&self, stored: &StoredGrant) -> bool {
+        let Ok(grant) = stored.delegation() else { return false };
+        let Some(authenticator) = &self.authorizer.authenticator else { return false };
+        grant.stands(self.settings.policy(&grant.bucket))
+            && authenticator.check_authority(&grant.authority, &self.settings.document).is_ok()
+    }
+
     /// Whether the caller is its only recipient.
     fn is_named(&self, stored: &StoredGrant) -> bool {
-        stored.is_for(self.context.principal.caller(), self.trusted())
-            && !matches!(stored.recipient(), Some(Recipient::Group { .. }))
+        self.is_recipient(stored) && !matches!(stored.recipient(), Some(Recipient::Group { .. }))
     }
 
     fn is_creator(&self, stored: &StoredGrant) -> bool {
@@ -384,7 +368,7 @@ impl<'a> Grants<'a> {
     }
 
     fn invitation(&self, key: &DataKey, id: &str) -> String {
-        let mac = key.mac("holdfast invitation", self.store.by_id(id).as_bytes());
+        let mac = key.mac("holdfast invitation", self.store.key(id).as_bytes());
         format!("{INVITATION_PREFIX}{id}_{}", &mac.to_hex()[..32])
     }
 

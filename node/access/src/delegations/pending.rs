@@ -1,0 +1,178 @@
+//! A move that a rename has announced in a row. [`holdfast_core::access::relocation`] decides when it happens.
+
+use std::collections::BTreeMap;
+
+use holdfast_core::access::relocation::{Departure, File, Files, Likeness, WITNESSES_MAX, Witness};
+use holdfast_core::access::{Delegation, Path};
+use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::listing::Query;
+use holdfast_core::sometimes;
+use node_backend::backend::Backend;
+use node_backend::request::object_of;
+use tokio::time::Instant;
+
+use super::table::{Row, Table};
+
+/// The files that are read at each of a delegation's paths: its witnesses, and as many that were added among them.
+const FILES_MAX: usize = 2 * WITNESSES_MAX;
+/// Each use of a row with a pending move costs a listing. So the move is forgotten if no file has arrived after this time.
+const ABANDONED_MS: u64 = 86_400_000;
+
+#[derive(Clone, prost::Message)]
+pub struct PendingMove {
+    /// The new path.
+    #[prost(string, tag = "1")]
+    pub(super) to: String,
+    /// The delegation cannot move, and ends when its files have.
+    #[prost(bool, tag = "2")]
+    pub(super) ends: bool,
+    /// With `rules`, the maker's rights at the new path.
+    #[prost(bool, tag = "3")]
+    rests_on_rules: bool,
+    #[prost(btree_map = "fixed64, uint32", tag = "4")]
+    rules: BTreeMap<u64, u32>,
+    /// The three fingerprints of each [`Witness`].
+    #[prost(fixed64, repeated, tag = "5")]
+    witnesses: Vec<u64>,
+    #[prost(uint64, optional, tag = "6")]
+    others_unix_ms: Option<u64>,
+    #[prost(uint64, tag = "7")]
+    noted_unix_ms: u64,
+    /// The rename runs through this grant, so only its last step moves or ends it.
+    #[prost(bool, tag = "8")]
+    pub(super) is_in_use: bool,
+}
+
+/// What a reader makes of a row with a pending move.
+pub(super) enum Settled<R> {
+    Unchanged,
+    Changed(R),
+    Ended,
+}
+
+impl PendingMove {
+    /// `moved` is the delegation at its new path, if it can exist there.
+    pub(super) fn new(
+        to: String,
+        departure: &Departure,
+        moved: Option<&Delegation>,
+        now_unix_ms: u64,
+    ) -> Self {
+        let mut pending = Self {
+            to,
+            witnesses: departure.witnesses.iter().flat_map(|it| [it.name, it.content, it.version]).collect(),
+            others_unix_ms: departure.others_unix_ms,
+            noted_unix_ms: now_unix_ms,
+            ..Self::default()
+        };
+        pending.ends = moved.is_none();
+        if let Some(rules) = moved.and_then(|moved| moved.rules.as_ref()) {
+            pending.rests_on_rules = true;
+            pending.rules = rules.iter().map(|(id, length)| (*id, *length as u32)).collect();
+        }
+        pending
+    }
+
+    pub(crate) fn to(&self) -> &str {
+        &self.to
+    }
+
+    /// Has the delegation end with the rename, instead of moving.
+    pub(crate) fn forbid(&mut self) {
+        self.ends = true;
+    }
+
+    pub(super) fn departure(&self) -> Departure {
+        let witnesses = self.witnesses.as_chunks().0.iter().map(|&[name, content, version]| Witness {
+            name,
+            content,
+            version,
+        });
+        Departure { witnesses: witnesses.collect(), others_unix_ms: self.others_unix_ms }
+    }
+
+    /// The row after the move.
+    pub(super) fn applied_to<R: Row>(&self, mut row: R) -> R {
+        row.set_path(self.to.clone());
+        row.set_pending(None);
+        row.rights_mut().rests_on_rules = self.rests_on_rules;
+        row.rights_mut().rules.clone_from(&self.rules);
+        row
+    }
+}
+
+impl<R: Row> Settled<R> {
+    pub(super) async fn of(table: &Table<R>, row: &R) -> Result<Self, Error> {
+        let Some(pending) = row.pending() else { return Ok(Self::Unchanged) };
+        let is_old = pending.noted_unix_ms.saturating_add(ABANDONED_MS) < table.backend.ambient().unix_ms();
+        let departure = pending.departure();
+        let path = row.delegation()?.path;
+        let source = files_at(table, &path).await?;
+        let has_left = departure.has_left(&source);
+        // The rename still needs its own grant, unless the old name is in use again.
+        let is_needed = pending.is_in_use && source.listed.is_empty();
+        if !is_old && (!has_left || is_needed) {
+            return Ok(Self::Unchanged);
+        }
+        let target = files_at(table, &Path::new(pending.to.clone(), path.is_folder())).await?;
+        let has_arrived = departure.has_arrived(&source, &target, Likeness::Content);
+        if has_left && has_arrived {
+            sometimes!("a reader finishes the move of a delegation");
+            return Ok(if pending.ends {
+                Self::Ended
+            } else {
+                Self::Changed(pending.applied_to(row.clone()))
+            });
+        }
+        if is_old && !has_arrived {
+            let mut row = row.clone();
+            row.set_pending(None);
+            return Ok(Self::Changed(row));
+        }
+        Ok(Self::Unchanged)
+    }
+}
+
+/// The file at a path, or the first files in it.
+pub(super) async fn files_at<R: Row>(table: &Table<R>, path: &Path) -> Result<Files, Error> {
+    let Ok(name) = ObjectName::new(table.bucket.as_str(), path.as_str()) else { return Ok(Files::default()) };
+    if path.is_folder() {
+        return list_files(&*table.backend, &table.bucket, path.as_str(), None, FILES_MAX, table.deadline)
+            .await;
+    }
+    let record = match table.backend.head(name, table.deadline).await {
+        Err(error) if error.code == Code::NotFound => return Ok(Files::default()),
+        record => record?,
+    };
+    let file = File { name: String::new(), version: record.version, object: object_of(&record)?.clone() };
+    Ok(Files { listed: vec![file], has_more: false })
+}
+
+/// Up to `limit` files under a prefix, after the one with the name `after`. There are fewer only at the end.
+pub async fn list_files(
+    backend: &dyn Backend,
+    bucket: &BucketName,
+    prefix: &str,
+    after: Option<&str>,
+    limit: usize,
+    deadline: Instant,
+) -> Result<Files, Error> {
+    let mut listed = Vec::new();
+    let mut after = after.map(|name| [prefix, name].concat());
+    if let Some(key) = &mut after {
+        // The name may be from a folder with a shorter prefix.
+        key.truncate(key.floor_char_boundary(holdfast_core::ids::KEY_BYTES_MAX));
+    }
+    loop {
+        let query = Query::new(bucket.clone(), prefix, None, after.as_deref(), limit - listed.len())?;
+        let page = backend.list(query, deadline).await?;
+        for (key, version, object) in page.objects {
+            listed.push(File { name: key.as_str()[prefix.len()..].to_owned(), version, object });
+        }
+        after = page.next_after;
+        if after.is_none() || listed.len() == limit {
+            return Ok(Files { listed, has_more: after.is_some() });
+        }
+    }
+}
