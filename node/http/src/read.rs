@@ -59,7 +59,11 @@ pub async fn read(
     head: bool,
     charge: &Arc<Charge>,
 ) -> Result<Response<Body>, Error> {
-    let (view, conditions) = (view_of(parts.uri.query())?, Conditions::of(&parts.headers)?);
+    let mut view = view_of(parts.uri.query())?;
+    let conditions = Conditions::of(&parts.headers)?;
+    if view.image.is_empty() {
+        view.image = context.principal.folder_image();
+    }
     if !view.image.is_empty() {
         return Box::pin(picture::read(api, context, name, parts, (view, conditions), charge)).await;
     }

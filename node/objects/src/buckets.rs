@@ -14,8 +14,8 @@ use holdfast_core::versions::{UndoPolicy, Versioning};
 use holdfast_proto::v1;
 use node_access::authorizer::Authorizer;
 use node_access::context::RequestContext;
+use node_access::delegations::end_with_bucket;
 use node_access::editor::SettingsEditor;
-use node_access::share_store::ShareStore;
 use node_backend::backend::Backend;
 use node_backend::request::{check_not_reserved, invalid};
 use node_settings::bucket_config::parse_bucket_config;
@@ -124,6 +124,28 @@ impl<'a> Buckets<'a> {
         }
     }
 
+    /// Errors unless a rule for signed-in users lets the caller replace the object.
+    pub async fn check_rule_to_replace(&self, name: &ObjectName) -> Result<(), Error> {
+        let principal = &self.context.principal;
+        let settings = self.authorizer.settings_for(principal, &name.bucket).await?;
+        let action = Action::new(name.bucket.as_str(), name.key.as_str(), Verb::Replace);
+        let rules = settings.policy(action.bucket).rules.iter();
+        let allowing =
+            rules.filter(|rule| rule.issuer.is_some() && rule.judge(principal.caller(), &action).is_ok());
+        let is_allowed = match allowing.min_by_key(|rule| rule.owner) {
+            Some(rule) if rule.owner => {
+                let record = self.backend.head(name.clone(), self.context.deadline).await?;
+                record.object().is_some_and(|object| principal.owns(object))
+            }
+            rule => rule.is_some(),
+        };
+        if is_allowed {
+            return Ok(());
+        }
+        let message = format!("no rule for signed-in users allows this user to replace {name}");
+        Err(self.authorizer.logged(principal, Error::owned(Code::Forbidden, message)))
+    }
+
     /// Whether the bucket exists. Tell only a caller who has passed another check on it.
     pub async fn exists(&self, bucket: &BucketName) -> Result<bool, Error> {
         Ok(self.has_record(bucket).await? || self.editor.has_objects(bucket).await?)
@@ -182,7 +204,7 @@ impl<'a> Buckets<'a> {
             Some(_) => self.authorizer.check_editor(self.context),
         };
         let deleted = self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await;
-        ShareStore(self.backend.clone()).remove_all(bucket, deleted.map(drop)).await
+        end_with_bucket(self.backend.clone(), bucket, deleted.map(drop)).await
     }
 
     /// A document on the bucket, from the cached settings. It is not authorized: CORS preflights have no caller.

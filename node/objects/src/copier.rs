@@ -196,7 +196,7 @@ impl Copier {
         if delete.is_none() || copy.from.bucket != copy.to.bucket {
             Attribute::ACL.set(&mut head.headers, None);
         }
-        // A public rule gives no right to the tags. Users cannot read any, and their copies keep them.
+        // A public rule gives no right to the tags. Users' copies keep them.
         let keeps_tags = matches!(context.principal.caller(), Caller::User { .. })
             || self.authorizer.is_in_scope(context, &copy.from.bucket, copy.from.key.as_str(), &[Verb::Read]);
         if !keeps_tags {

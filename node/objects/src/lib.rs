@@ -16,7 +16,7 @@ mod permits;
 mod rename_lease;
 mod resources;
 mod retirements;
-mod shares;
+mod sharing;
 mod stop_probe;
 mod stream_writer;
 mod usage;
@@ -46,8 +46,8 @@ pub use node_access::receivers::{HookHosts, HookTarget, HookTargets, Post, Poste
 pub use node_access::session::TemporaryKey;
 pub use node_access::{AccessOptions, UserLimits};
 pub use node_backend::deadline::{DEADLINE_DEFAULT, DEADLINE_MAX};
-pub use node_backend::operations::{EngineCalls, Extensions, Operations};
 pub use node_backend::page_token::{PAGE_TOKEN_BYTES_MAX, decode_page_token, encode_page_token};
+pub use node_backend::released::{EngineCalls, Extensions, Operations};
 pub use node_backend::request::{
     Head, Put, Uploaded, VERSION_GONE, check_hash, check_head, list_query, new_object, new_upload, object_of,
     object_too_large, op_id, range_from_wire,
@@ -73,7 +73,7 @@ pub use object_api::ObjectApi;
 pub use opened::Opened;
 pub use page_bytes::shorten_page;
 pub use resources::Resources;
-pub use shares::Shares;
+pub use sharing::Shares;
 pub use stream_writer::{NewBody, StreamedPut, Trailer};
 pub use usage::bucket_totals::BucketUsage;
 pub use versions::{

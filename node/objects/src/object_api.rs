@@ -5,6 +5,7 @@ mod credentials;
 mod find;
 mod hooks;
 mod reads;
+mod released;
 mod sites;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,6 @@ use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
-use holdfast_core::memory::Memory;
 use holdfast_core::record::Record;
 use holdfast_core::versions::VersionId;
 use holdfast_proto::v1;
@@ -27,28 +27,25 @@ use node_access::admission::Budgets;
 use node_access::admission::limiter::{Admission, Limiter};
 use node_access::authorizer::{Authorizer, Intent};
 use node_access::context::RequestContext;
-use node_access::grants::Grants;
 use node_access::link::UrlRead;
 use node_access::principal::Principal;
 use node_access::reach::Reach;
 use node_access::redact::redact;
-use node_access::share_store::ShareStore;
-use node_backend::backend::{Backend, backend_of};
-use node_backend::operations::Operations;
+use node_backend::backend::Backend;
 use node_backend::request::Put;
-use node_env::{Ambient, Blocking, trail};
+use node_env::{Blocking, trail};
 use node_hooks::Hooks;
 use node_replication::{Deleted, OutcomeAnswer};
 use node_settings::store::SettingsStore;
 
 use crate::buckets::Buckets;
 use crate::copier::{Copier, CopyObject};
-use crate::images::{ImageSettings, Images};
+use crate::images::Images;
 use crate::multipart::Multipart;
 use crate::open_uploads::OpenUploads;
 use crate::permits::Permits;
 use crate::resources::Resources;
-use crate::shares::Shares;
+use crate::sharing::Sharing;
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Quotas, Step};
 use crate::versions::VersionApi;
@@ -72,36 +69,20 @@ pub struct ObjectApi {
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) images: Arc<Images>,
     blocking: Blocking,
-    shares: Shares,
+    sharing: Sharing,
     hooks: Option<Arc<Hooks>>,
     open_uploads: Arc<OpenUploads>,
     current_uploads: CurrentUploads,
 }
 
 impl ObjectApi {
-    /// Over `operations`. Without `access` everybody may do everything, and bucket settings do not apply.
-    pub fn new(
-        operations: impl Operations,
-        ambient: Arc<dyn Ambient>,
-        access: Option<&AccessOptions>,
-    ) -> Self {
-        let limits = access.filter(|it| it.is_enforced).map(|it| it.limits);
-        Self::sharing(
-            operations,
-            ambient,
-            access,
-            Resources::new(Memory::default(), limits, ImageSettings::default(), Blocking::Threads),
-        )
-    }
-
-    /// The same, within the resources of its process.
-    pub fn sharing(
-        operations: impl Operations,
-        ambient: Arc<dyn Ambient>,
+    /// Over the engine, within the resources of its process. Without `access` everybody may do everything.
+    #[doc(hidden)]
+    pub fn over(
+        backend: Arc<dyn Backend>,
         access: Option<&AccessOptions>,
         Resources { budgets, limiter, images, blocking }: Resources,
     ) -> Self {
-        let backend = backend_of(operations, ambient);
         let (data_key, is_enforced) =
             access.map(|it| (it.data_key.clone(), it.is_enforced)).unwrap_or_default();
         let settings = Arc::new(SettingsStore::new(backend.clone(), data_key, is_enforced));
@@ -123,7 +104,7 @@ impl ObjectApi {
             streams,
             images,
             blocking,
-            shares: Shares::new(ShareStore(backend.clone()), authorizer.clone(), limiter.clone()),
+            sharing: Sharing::new(permits.clone(), limiter.clone()),
             hooks: access.and_then(|access| Hooks::new(&backend, settings.clone(), access)).map(Arc::new),
             limiter,
             watches: Arc::new(Watches::new(
@@ -140,12 +121,6 @@ impl ObjectApi {
             authorizer,
             backend,
         }
-    }
-
-    /// The same, resizing pictures as these say.
-    #[must_use]
-    pub fn with_images(self, settings: ImageSettings, blocking: Blocking) -> Self {
-        Self { images: Arc::new(Images::new(settings, Memory::default(), blocking)), blocking, ..self }
     }
 
     /// Where a front end may run work that takes a processor for long.
@@ -238,18 +213,10 @@ impl ObjectApi {
         &self.multipart
     }
 
-    /// The calls on share links.
-    pub fn shares(&self) -> &Shares {
-        &self.shares
-    }
-
-    /// The calls on a bucket's grants.
-    pub async fn grants<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        bucket: &str,
-    ) -> Result<Grants<'a>, Error> {
-        Grants::for_call(&self.authorizer, &self.limiter, context, bucket).await
+    /// The calls on signed URLs, share links and grants.
+    #[doc(hidden)]
+    pub fn delegations(&self) -> &Sharing {
+        &self.sharing
     }
 
     /// The calls on old versions, the trash and locks.
@@ -490,30 +457,6 @@ impl ObjectApi {
     ) -> Result<OutcomeAnswer, Error> {
         self.check_fence(context, &name, op).await?;
         self.backend.outcome(name, op, context.deadline).await
-    }
-
-    /// Makes the token of a signed URL, within the caller's rights.
-    pub async fn sign(
-        &self,
-        context: &RequestContext,
-        request: v1::SignRequest,
-    ) -> Result<v1::SignResponse, Error> {
-        node_access::signer::sign(&self.authorizer, context, request, self.backend.ambient().unix_ms()).await
-    }
-
-    /// Gives the caller a secret with which it signs URLs that read under a prefix.
-    pub async fn create_signer(
-        &self,
-        context: &RequestContext,
-        request: v1::CreateSignerRequest,
-    ) -> Result<v1::CreateSignerResponse, Error> {
-        node_access::signer::create_signer(
-            &self.authorizer,
-            context,
-            request,
-            self.backend.ambient().unix_ms(),
-        )
-        .await
     }
 
     /// A random upload id.

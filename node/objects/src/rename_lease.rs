@@ -14,10 +14,13 @@ use holdfast_core::term::Version;
 use node_backend::backend::Backend;
 use node_backend::deadline::{DEADLINE_MAX, soon};
 use node_backend::request::{Head, object_of};
+use node_backend::system_rows::{Scan, row_name};
 use node_env::tasks;
 use tokio::time::{Instant, sleep};
 
 const POLL_EVERY: Duration = Duration::from_millis(50);
+/// The sweep keeps a lease this long, so that a node with a fast clock deletes none early.
+const KEPT_MS: u64 = 7 * 86_400_000;
 
 /// Dropping it ends the lease.
 pub(crate) struct RenameLease {
@@ -63,6 +66,18 @@ impl RenameLease {
             }
         }
     }
+}
+
+/// Deletes the leases of renames that crashed.
+pub(crate) async fn sweep(backend: &Arc<dyn Backend>) -> Result<(), Error> {
+    let before_unix_ms = backend.clock(&SystemTable::RENAMES.name("")?).past_unix_ms.saturating_sub(KEPT_MS);
+    let mut leases = Scan::new(backend, SystemTable::RENAMES.key(""));
+    while let Some((key, _, head)) = leases.next().await? {
+        if head.modified_unix_ms < before_unix_ms {
+            backend.delete_row(row_name(key.as_str())?, Condition::Always, soon()).await?;
+        }
+    }
+    Ok(())
 }
 
 /// The register's version. `None`: another rename has the lease.

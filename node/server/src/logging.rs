@@ -19,8 +19,8 @@ const REEXPORTED: [(&str, &[&str]); 8] = [
     ("node::uploads", &["node_storage::uploads"]),
 ];
 
-/// Targets of 0.2.0, and where their events come from now.
-const MOVED: [(&str, &str); 22] = [
+/// Targets of earlier releases, and where their events come from now.
+const MOVED: [(&str, &str); 23] = [
     ("node_server::launch", "node_machine"),
     ("node_frontend::http::accept", "node_http::accept"),
     ("node_frontend::http::caller", "node_http::caller"),
@@ -31,7 +31,8 @@ const MOVED: [(&str, &str); 22] = [
     ("node_objects::access::settings_store", "node_settings::store"),
     ("node_objects::hooks", "node_hooks"),
     ("node_objects::principal", "node_access::principal"),
-    ("node_objects::shares::store", "node_access::share_store"),
+    ("node_objects::shares::store", "node_objects::sharing::links"),
+    ("node_access::share_store", "node_objects::sharing::links"),
     ("node_replication::blobs", "node_blobs"),
     ("node_storage::store::backend", "node_storage::store::index::backend"),
     ("node_storage::store::base", "node_storage::store::index::base"),

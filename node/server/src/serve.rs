@@ -396,9 +396,8 @@ impl Running {
             None => Ok(()),
             Some(why) => Err(crate::store::StoreError::Failed(why.to_owned()).into()),
         });
-        let api = Arc::new(ObjectApi::sharing(
-            engine.clone(),
-            env.ambient.clone(),
+        let api = Arc::new(ObjectApi::over(
+            Arc::new(engine.clone()),
             Some(&secured.access),
             host.resources.clone(),
         ));
@@ -419,7 +418,7 @@ impl Running {
         }
         env.witness.sees_apis([api.clone(), admin.clone()]);
         workers.start("multipart-cleanup", api.multipart().sweeper(settings.upload_expiry));
-        workers.start("link-cleanup", api.shares().sweeper());
+        workers.start("link-cleanup", api.delegations().links().sweeper());
         workers.start("expiry", api.expiry_worker());
         workers.start("webhooks", api.hook_worker());
         secured.site_certificates(api.clone(), settings).into_iter().for_each(|worker| workers.spawn(worker));

@@ -62,6 +62,12 @@ const CLIENTS: &[[&str; 4]] = &[
     ["Shares/Revoke", "revoke", "revoke_share", "share revoke"],
     ["Shares/CreateFolder", "createFolder", "share_folder", "share folder"],
     ["Shares/ListAll", "listAll", "all_shares", "share list"],
+["Shares/CreateResizedFolder", "createFolder", "share_folder", "share folder"],
+["Shares/Export", FOR_BACKUPS, "export_shares", "backup"],
+["Shares/Import", FOR_BACKUPS, "import_shares", "restore"],
+["Folders/Unshare", "deletePrefix", "unshare", "rm"],
+["Folders/Rename", "renamePrefix", "rename_prefix", "mv"],
+["Grants/SetRole", "setRole", "set_grant_role", "grant set-role"],
     ["Grants/Create", "invite", "grant", "grant create"],
     ["Grants/Accept", "accept", "accept_grant", "grant accept"],
     ["Grants/List", "list", "grants", "grant list"],
@@ -102,6 +108,7 @@ fn every_rpc_is_in_every_client() {
             "store.ts",
             "access-types.ts",
             "grant-types.ts",
+            "folders/rename.ts",
             "url-types.ts",
             "version-types.ts",
             "admin/admin.ts",
@@ -117,14 +124,17 @@ fn every_rpc_is_in_every_client() {
     for rpc in RPCS {
         let [_, js, method, command] =
             CLIENTS.iter().find(|row| row[0] == *rpc).unwrap_or_else(|| panic!("{rpc} has no row"));
-        let has = |source: &str, begins: [&str; 2], name: &str| {
+        let has = |source: &str, begins: &[&str], name: &str| {
             name.starts_with('-')
                 || begins.iter().any(|begin| {
                     ['(', '<'].iter().any(|next| source.contains(&format!("{begin}{name}{next}")))
                 })
         };
-        assert!(has(&npm, ["\n  ", "\n  async "], js), "{rpc}: the npm package has no {js}");
-        assert!(has(&rust, ["pub fn ", "pub async fn "], method), "{rpc}: the Rust client has no {method}");
+        assert!(
+            has(&npm, &["\n  ", "\n  async ", "export async function "], js),
+            "{rpc}: the npm package has no {js}"
+        );
+        assert!(has(&rust, &["pub fn ", "pub async fn "], method), "{rpc}: the Rust client has no {method}");
         let has_help = || {
             Command::new(&binary).args(command.split(' ')).arg("--help").output().unwrap().status.success()
         };

@@ -21,7 +21,7 @@ macro_rules! serve {
         impl v1::access_server::Access for AccessService {
             async fn sign(&self, request: Request<v1::SignRequest>) -> Result<Response<v1::SignResponse>, Status> {
                 let (request, context) = open(request)?;
-                answer(self.api.sign(&context, request).await)
+                answer(self.api.delegations().sign(&context, request).await)
             }
 
             async fn create_signer(
@@ -29,7 +29,7 @@ macro_rules! serve {
                 request: Request<v1::CreateSignerRequest>,
             ) -> Result<Response<v1::CreateSignerResponse>, Status> {
                 let (request, context) = open(request)?;
-                answer(self.api.create_signer(&context, request).await)
+                answer(self.api.delegations().create_signer(&context, request).await)
             }
 
             async fn list_buckets(

@@ -8,6 +8,7 @@ mod chunk_body;
 mod chunks;
 mod cluster;
 mod deadline;
+mod folders;
 mod grants;
 mod hooks;
 mod many;
@@ -33,6 +34,7 @@ pub use objects::ObjectsService;
 pub(crate) use access::AccessService;
 
 pub(crate) use chunk_body::with_chunk_body;
+pub(crate) use folders::FoldersService;
 pub(crate) use grants::GrantsService;
 pub(crate) use hooks::HooksService;
 pub(crate) use search::SearchService;

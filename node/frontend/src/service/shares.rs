@@ -15,7 +15,7 @@ pub(crate) struct SharesService(pub(crate) Arc<ObjectApi>);
 impl v1::shares_server::Shares for SharesService {
     async fn create(&self, request: Request<v1::CreateShareRequest>) -> Result<Response<v1::Share>, Status> {
         let (request, context) = open(request)?;
-        answer(self.0.shares().create(&context, request).await)
+        answer(self.0.delegations().links().create(&context, request).await)
     }
 
     async fn list(
@@ -23,7 +23,7 @@ impl v1::shares_server::Shares for SharesService {
         request: Request<v1::ListSharesRequest>,
     ) -> Result<Response<v1::ListSharesResponse>, Status> {
         let (request, context) = open(request)?;
-        answer(self.0.shares().list(&context, request).await)
+        answer(self.0.delegations().links().list(&context, request).await)
     }
 
     async fn create_folder(
@@ -31,7 +31,7 @@ impl v1::shares_server::Shares for SharesService {
         request: Request<v1::CreateFolderShareRequest>,
     ) -> Result<Response<v1::Share>, Status> {
         let (request, context) = open(request)?;
-        answer(self.0.shares().create_folder(&context, request).await)
+        answer(self.0.delegations().links().create_folder(&context, request).await)
     }
 
     async fn list_all(
@@ -39,7 +39,7 @@ impl v1::shares_server::Shares for SharesService {
         request: Request<v1::ListSharesRequest>,
     ) -> Result<Response<v1::ListSharesResponse>, Status> {
         let (request, context) = open(request)?;
-        answer(self.0.shares().list_all(&context, request).await)
+        answer(self.0.delegations().links().list_all(&context, request).await)
     }
 
     async fn revoke(
@@ -47,6 +47,30 @@ impl v1::shares_server::Shares for SharesService {
         request: Request<v1::RevokeShareRequest>,
     ) -> Result<Response<v1::RevokeShareResponse>, Status> {
         let (request, context) = open(request)?;
-        answer(self.0.shares().revoke(&context, request).await)
+        answer(self.0.delegations().links().revoke(&context, request).await)
+    }
+
+    async fn create_resized_folder(
+        &self,
+        request: Request<v1::CreateResizedFolderShareRequest>,
+    ) -> Result<Response<v1::Share>, Status> {
+        let (request, context) = open(request)?;
+        answer(self.0.delegations().links().create_resized_folder(&context, request).await)
+    }
+
+    async fn export(
+        &self,
+        request: Request<v1::ListSharesRequest>,
+    ) -> Result<Response<v1::ExportedShares>, Status> {
+        let (request, context) = open(request)?;
+        answer(self.0.delegations().links().export(&context, request).await)
+    }
+
+    async fn import(
+        &self,
+        request: Request<v1::ImportSharesRequest>,
+    ) -> Result<Response<v1::ImportSharesResponse>, Status> {
+        let (request, context) = open(request)?;
+        answer(self.0.delegations().links().import(&context, request).await)
     }
 }

@@ -80,10 +80,32 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str, grant: &str) -> (&'static [
     let message = match rpc {
         "Grants/WhoAmI" => return (VALID, vec![naming("")]),
         "Grants/Accept" | "Grants/Received" => return (USERS, vec![naming("")]),
-        "Grants/Export" => return (BACKUPS, vec![naming("")]),
-        "Grants/Import" => return (ADMINS, vec![naming("")]),
+        "Grants/Export" | "Shares/Export" => return (BACKUPS, vec![naming("")]),
+        "Grants/Import" | "Shares/Import" => return (ADMINS, vec![naming("")]),
         "Grants/List" | "Shares/ListAll" | "Search/Find" => naming(FOLDER),
         "Grants/Revoke" => naming(grant),
+        "Grants/SetRole" => v1::SetGrantRoleRequest {
+            request_id: id.into(),
+            bucket: "b".into(),
+            id: grant.into(),
+            role: "viewer".into(),
+        }
+        .encode_to_vec(),
+        // It ends only what its caller may delete.
+        "Folders/Unshare" => return (READERS, vec![naming("users/alice/old/")]),
+        "Folders/Rename" => v1::RenameFolderRequest {
+            bucket: "b".into(),
+            from: "users/alice/old/".into(),
+            to: "users/alice/new/".into(),
+            ..Default::default()
+        }
+        .encode_to_vec(),
+        "Shares/CreateResizedFolder" => {
+            let folder =
+                v1::CreateFolderShareRequest::decode(&*entry("Shares/CreateFolder", op, share, grant).1[0])
+                    .ok();
+            v1::CreateResizedFolderShareRequest { folder, image: "width=64".into() }.encode_to_vec()
+        }
         "Grants/Create" => v1::CreateGrantRequest {
             request_id: id.into(),
             bucket: "b".into(),

@@ -2,23 +2,28 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_core::access::{Action, Caller, Denial, Verb, View, decide};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName, OpId};
 use holdfast_core::record::Record;
+use holdfast_core::sometimes;
 use holdfast_proto::v1;
 use node_access::admission::limiter::Limiter;
 use node_access::authenticator::lasting_authority;
 use node_access::authorizer::{Authorizer, refusal};
 use node_access::context::RequestContext;
+use node_access::delegations::link_row::{by_id, token_of};
+use node_access::delegations::{Import, Page, Row as _, StoredLink, Sweeper, Table};
 use node_access::link::{LinkToken, parse_view};
 use node_access::principal::Principal;
-use node_access::share_store::{Page, ShareStore, has_expired, key_of, token_of};
-use node_access::signer::{check_level, check_level_4, delegate};
+use node_access::signer::{check_level, check_level_4, check_level_5, delegate};
 use node_backend::page_token::{decode_page_token, encode_page_token};
 use node_backend::request::{VERSION_GONE, invalid};
+use node_env::Workers;
+use tokio::time::sleep;
 
 use crate::images::check_resizable;
 
@@ -29,27 +34,35 @@ const LIFETIME_S_MAX: u64 = 3653 * 86_400;
 const ID_DIGITS: [usize; 3] = [20, 12, 12];
 /// So many listed links count as one operation.
 const LISTED_PER_OPERATION: usize = 50;
+/// The same for links that are read one by one.
+const READ_PER_OPERATION: usize = 4;
+const SWEEP_EVERY: Duration = Duration::from_secs(3600);
 
 /// The calls on share links.
 pub struct Shares {
-    store: ShareStore,
-    authorizer: Arc<Authorizer>,
-    limiter: Arc<Limiter>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) limiter: Arc<Limiter>,
 }
 
 impl Shares {
-    pub(crate) fn new(store: ShareStore, authorizer: Arc<Authorizer>, limiter: Arc<Limiter>) -> Self {
-        Self { store, authorizer, limiter }
-    }
-
-    /// The background worker that deletes expired links.
+    /// The background worker that deletes ended links and grants, and the leases of renames that crashed.
     pub fn sweeper(&self) -> impl Future<Output = ()> + use<> {
-        self.store.clone().sweep()
+        let sweeper = Sweeper::new(&self.authorizer);
+        let backend = self.authorizer.backend.clone();
+        async move {
+            loop {
+                sleep(SWEEP_EVERY).await;
+                if let Err(error) = sweeper.sweep().await.and(crate::rename_lease::sweep(&backend).await) {
+                    tracing::debug!(%error, "the sweep of expired share links failed; the next one repeats it");
+                }
+                Workers::did("looked for expired links");
+            }
+        }
     }
 
-    /// Its step for grants, which the simulator takes without waiting an hour. Answers how many of their registers remain.
+    /// One sweep of links and grants, for a simulator that cannot wait an hour. Answers how many registers of grants remain.
     pub async fn sweep_grants(&self) -> Result<usize, Error> {
-        node_access::grants::sweep(&self.store.0).await
+        Sweeper::new(&self.authorizer).sweep().await
     }
 
     /// Makes a link to an existing object.
@@ -67,6 +80,31 @@ impl Shares {
         context: &RequestContext,
         request: v1::CreateFolderShareRequest,
     ) -> Result<v1::Share, Error> {
+        self.make_folder(context, request, String::new()).await
+    }
+
+    /// Makes a folder link that opens only one variant of each picture.
+    pub async fn create_resized_folder(
+        &self,
+        context: &RequestContext,
+        request: v1::CreateResizedFolderShareRequest,
+    ) -> Result<v1::Share, Error> {
+        check_level_5(&self.authorizer, "a folder link with image options")?;
+        if parse_view("", &request.image)?.image.is_empty() {
+            return Err(invalid("a resized folder link needs image options, such as width=1600"));
+        }
+        if !self.authorizer.is_enforced {
+            return Err(invalid("a folder link with image options needs a cluster that enforces access"));
+        }
+        self.make_folder(context, request.folder.unwrap_or_default(), request.image).await
+    }
+
+    async fn make_folder(
+        &self,
+        context: &RequestContext,
+        request: v1::CreateFolderShareRequest,
+        image: String,
+    ) -> Result<v1::Share, Error> {
         let v1::CreateFolderShareRequest { request_id, bucket, prefix: key, expires_in_s, list } = request;
         check_level_4(&self.authorizer)?;
         if !key.ends_with('/') {
@@ -77,7 +115,7 @@ impl Shares {
         }
         self.make(
             context,
-            v1::CreateShareRequest { request_id, bucket, key, expires_in_s, ..Default::default() },
+            v1::CreateShareRequest { request_id, bucket, key, expires_in_s, image, ..Default::default() },
             Some(list),
         )
         .await
@@ -92,7 +130,8 @@ impl Shares {
     ) -> Result<v1::Share, Error> {
         let v1::CreateShareRequest { request_id, bucket, key, version, expires_in_s, image, pin } = request;
         let (name, mut view) = (ObjectName::new(&bucket, &key)?, parse_view(&version, &image)?);
-        let (authorizer, principal, backend) = (&self.authorizer, &context.principal, &self.store.0);
+        let (authorizer, principal, backend) =
+            (&self.authorizer, &context.principal, &self.authorizer.backend);
         // First, because no rule can have the verb before that.
         check_level(authorizer)?;
         let (folder, lists) = (folder.is_some(), folder == Some(true));
@@ -108,7 +147,9 @@ impl Shares {
         let [keyed, unkeyed] = self.id_starts(principal);
         let start = if has_pins { keyed } else { unkeyed }
             + &blake3::hash(&request_id.to_bytes()).to_hex()[..ID_DIGITS[1]];
-        if let Some(share) = self.store.made_before(&key_of(&name.bucket, &start), context.deadline).await? {
+        let table = self.table(context, &name.bucket).await?;
+        if let Some(share) = by_id(&table, &start, "").await?.items.into_iter().next() {
+            sometimes!("a repeated request finds its share link");
             return Ok(self.with_token(&name.bucket, share));
         }
 
@@ -125,13 +166,13 @@ impl Shares {
                 view.version = (!pinned).then_some(record.version);
             }
         }
-        self.make_space(context, &name.bucket).await?;
-        let expires = (expires_in_s > 0).then(|| self.store.0.ambient().unix_ms() + 1000 * expires_in_s);
+        self.make_space(context, &table).await?;
+        let expires = (expires_in_s > 0).then(|| backend.ambient().unix_ms() + 1000 * expires_in_s);
         let expires = Some(expires.unwrap_or(u64::MAX).min(principal.key_expires_unix_ms()))
             .filter(|at| *at < u64::MAX);
         // Without an authority, a link that was made while access was open opens nothing later.
         let rights = delegated.map(|(rights, _)| rights).unwrap_or_default();
-        let authority = principal.identity().map(lasting_authority).unwrap_or_default();
+        let authority = principal.identity().map(lasting_authority).unwrap_or_default().to_string();
         let rights = LinkToken {
             authority,
             hash,
@@ -141,7 +182,7 @@ impl Shares {
         }
         .viewing(&view);
         let share = v1::Share {
-            id: start + &blake3::hash(&self.store.0.fresh_upload_id().to_bytes()).to_hex()[..ID_DIGITS[2]],
+            id: start + &blake3::hash(&backend.fresh_upload_id().to_bytes()).to_hex()[..ID_DIGITS[2]],
             key,
             version: rights.version.clone(),
             pinned,
@@ -150,9 +191,12 @@ impl Shares {
             image: view.image.to_query(),
             creator: principal.owner().unwrap_or_default().to_owned(),
             expires_unix_ms: expires.unwrap_or(0),
+            created_unix_ms: backend.clock(&name).stamp_unix_ms,
             ..v1::Share::default()
         };
-        let share = self.store.insert(&name.bucket, &share, &rights, context.deadline).await?;
+        if !table.insert(&StoredLink::new(share.clone(), rights)).await? {
+            return Err(Error::new(Code::Unavailable, "another link has this random id: retry"));
+        }
         Ok(self.with_token(&name.bucket, share))
     }
 
@@ -163,7 +207,7 @@ impl Shares {
         name: &ObjectName,
         view: &View,
     ) -> Result<Record, Error> {
-        let (authorizer, backend) = (&self.authorizer, &self.store.0);
+        let (authorizer, backend) = (&self.authorizer, &self.authorizer.backend);
         let record = backend.head(name.clone(), context.deadline).await?;
         for verb in [Verb::Share, Verb::Read] {
             authorizer.reach(context, name, verb).await?.check(name, &record)?;
@@ -211,17 +255,31 @@ impl Shares {
         starts: [String; 2],
     ) -> Result<v1::ListSharesResponse, Error> {
         let bucket = BucketName::new(&request.bucket)?;
-        let scope = key_of(&bucket, &starts[1]);
+        let table = self.table(context, &bucket).await?;
+        let scope = table.key(&starts[1]);
         let after = match &*request.page_token {
             "" => String::new(),
             token => decode_page_token(&scope, &request.prefix, "", token)?,
         };
-        let Page { shares, next_after } = self.page(context, &bucket, &starts, &after).await?;
-        let now_unix_ms = self.store.0.ambient().unix_ms();
-        let shares = shares
+        // Only a cluster at this level has an index, and an older node would misread a page token that points into it.
+        let is_by_path = starts[0].is_empty()
+            && !request.prefix.is_empty()
+            && self.authorizer.backend.feature_level() >= FeatureLevel::MERGE;
+        let Page { items, next_after } = if is_by_path {
+            let page = table.under(&request.prefix, &after).await?;
+            self.charge(context, page.items.len() / READ_PER_OPERATION)?;
+            Page {
+                items: page.items.into_iter().map(|link| link.shown).collect(),
+                next_after: page.next_after,
+            }
+        } else {
+            self.page(context, &table, &starts, &after).await?
+        };
+        let now_unix_ms = self.authorizer.backend.ambient().unix_ms();
+        let shares = items
             .into_iter()
-            .filter(|(_, share)| share.key.starts_with(&request.prefix) && !has_expired(share, now_unix_ms))
-            .map(|(_, share)| self.with_token(&bucket, share));
+            .filter(|share| share.key.starts_with(&request.prefix) && !has_expired(share, now_unix_ms))
+            .map(|share| self.with_token(&bucket, share));
         let next = next_after.map(|after| encode_page_token(&scope, &request.prefix, "", &after));
         Ok(v1::ListSharesResponse { shares: shares.collect(), next_page_token: next.unwrap_or_default() })
     }
@@ -235,28 +293,55 @@ impl Shares {
         let (bucket, principal) = (BucketName::new(&bucket)?, &context.principal);
         let visible = self.visible_to(context, &bucket).await?;
         self.authorizer.check_sharing(principal, &bucket).await?;
-        let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-        if id.len() != ID_DIGITS.iter().sum::<usize>() || !id.bytes().all(is_digit) {
-            return Err(invalid("not the id of a share link: pass one exactly as it was returned"));
+        let table = self.table(context, &bucket).await?;
+        let Some(link) = table.get(&id).await?.row else {
+            return Ok(v1::RevokeShareResponse { revoked: false });
+        };
+        let is_own = visible.iter().any(|start| id.starts_with(start));
+        if !is_own && !self.authorizer.has(context, &bucket, &link.shown.key, Verb::Grant).await? {
+            let refusal = Error::new(
+                Code::Forbidden,
+                "only its creator, an admin key or a holder of the verb grant may revoke a share link",
+            );
+            return Err(self.authorizer.logged(principal, refusal));
         }
-        if !visible.iter().any(|start| id.starts_with(start)) {
-            let found = self.store.page(&key_of(&bucket, &id), "", context.deadline).await?.shares;
-            let Some((_, share)) = found.first() else {
-                return Ok(v1::RevokeShareResponse { revoked: false });
-            };
-            if !self.authorizer.has(context, &bucket, &share.key, Verb::Grant).await? {
-                let refusal = Error::new(
-                    Code::Forbidden,
-                    "only its creator, an admin key or a holder of the verb grant may revoke a share link",
-                );
-                return Err(self.authorizer.logged(principal, refusal));
-            }
-        }
-        let revoked = self.store.remove(&key_of(&bucket, &id), context.deadline).await?;
-        if revoked && visible[0].is_empty() {
+        table.end(&link).await?;
+        if visible[0].is_empty() {
             principal.log_action("revoke share link", &format!("{bucket} {id}"));
         }
-        Ok(v1::RevokeShareResponse { revoked })
+        Ok(v1::RevokeShareResponse { revoked: true })
+    }
+
+    /// One page of links for a backup.
+    pub async fn export(
+        &self,
+        context: &RequestContext,
+        request: v1::ListSharesRequest,
+    ) -> Result<v1::ExportedShares, Error> {
+        let table = self.table(context, &BucketName::new(&request.bucket)?).await?;
+        let (records, next_page_token) =
+            table.export(&self.authorizer, context, &request.prefix, &request.page_token).await?;
+        Ok(v1::ExportedShares { records, next_page_token })
+    }
+
+    /// Restores the links of a backup.
+    pub async fn import(
+        &self,
+        context: &RequestContext,
+        request: v1::ImportSharesRequest,
+    ) -> Result<v1::ImportSharesResponse, Error> {
+        let v1::ImportSharesRequest { bucket, records, prefix, dry_run } = request;
+        let table = self.table(context, &BucketName::new(&bucket)?).await?;
+        let restored = table.import(&self.authorizer, context, Import { records, prefix, dry_run }).await?;
+        for link in restored.iter().filter(|_| !dry_run) {
+            context.principal.log_action("restore share link", &format!("{bucket} {}", link.shown.id));
+        }
+        Ok(v1::ImportSharesResponse { restored: restored.into_iter().map(|link| link.shown).collect() })
+    }
+
+    async fn table(&self, context: &RequestContext, bucket: &BucketName) -> Result<Table<StoredLink>, Error> {
+        let settings = self.authorizer.settings_for(&context.principal, bucket).await?;
+        Ok(Table::new(&self.authorizer.backend, bucket.clone(), &settings.document, context.deadline))
     }
 
     /// The starts of the ids that the caller may list and revoke.
@@ -280,22 +365,23 @@ impl Shares {
     }
 
     /// Errors if a user has too many links, unless an expired one can be deleted.
-    async fn make_space(&self, context: &RequestContext, bucket: &BucketName) -> Result<(), Error> {
+    async fn make_space(&self, context: &RequestContext, table: &Table<StoredLink>) -> Result<(), Error> {
         if self.authorizer.account(&context.principal).is_none() {
             return Ok(());
         }
-        let (starts, now_unix_ms) = (self.id_starts(&context.principal), self.store.past_unix_ms()?);
+        let starts = self.id_starts(&context.principal);
+        let now_unix_ms = self.authorizer.backend.clock(&StoredLink::TABLE.name("")?).past_unix_ms;
         let (mut count, mut expired, mut next) = (0, Vec::new(), Some(String::new()));
         while let Some(after) = next {
-            let page = self.page(context, bucket, &starts, &after).await?;
-            (count, next) = (count + page.shares.len(), page.next_after);
-            expired.extend(page.shares.into_iter().filter(|(_, share)| has_expired(share, now_unix_ms)));
+            let page = self.page(context, table, &starts, &after).await?;
+            (count, next) = (count + page.items.len(), page.next_after);
+            expired.extend(page.items.into_iter().filter(|share| has_expired(share, now_unix_ms)));
         }
-        for (key, _) in &expired {
+        for share in expired {
             if count < USER_SHARES_MAX {
                 break;
             }
-            self.store.remove(key, context.deadline).await?;
+            table.end(&StoredLink::new(share, LinkToken::default())).await?;
             count -= 1;
         }
         if count < USER_SHARES_MAX {
@@ -308,26 +394,25 @@ impl Shares {
     async fn page(
         &self,
         context: &RequestContext,
-        bucket: &BucketName,
+        table: &Table<StoredLink>,
         starts: &[String; 2],
         after: &str,
-    ) -> Result<Page, Error> {
-        let mut page = Page { shares: Vec::new(), next_after: None };
-        for scope in BTreeSet::from_iter(starts.iter().map(|start| key_of(bucket, start))) {
+    ) -> Result<Page<v1::Share>, Error> {
+        let mut page = Page { items: Vec::new(), next_after: None };
+        for start in BTreeSet::from_iter(starts) {
+            let scope = table.key(start);
             if page.next_after.is_none() && (after < &*scope || after.starts_with(&scope)) {
-                let more = self.store.page(&scope, after, context.deadline).await?;
-                page.shares.extend(more.shares);
+                let more = by_id(table, start, after).await?;
+                page.items.extend(more.items);
                 page.next_after = more.next_after;
             }
         }
-        if let Some(account) = self.authorizer.account(&context.principal) {
-            self.limiter.charge(
-                &context.principal,
-                account,
-                (page.shares.len() / LISTED_PER_OPERATION) as u32,
-            )?;
-        }
-        Ok(page)
+        self.charge(context, page.items.len() / LISTED_PER_OPERATION).map(|()| page)
+    }
+
+    fn charge(&self, context: &RequestContext, operations: usize) -> Result<(), Error> {
+        let Some(account) = self.authorizer.account(&context.principal) else { return Ok(()) };
+        self.limiter.charge(&context.principal, account, operations as u32)
     }
 
     /// How the ids of a creator's links begin: from feature level 4, and before.
@@ -342,4 +427,8 @@ impl Shares {
         let token = authenticator.map(|authenticator| token_of(&authenticator.data_key(), bucket, &share.id));
         v1::Share { token: token.unwrap_or_default(), ..share }
     }
+}
+
+fn has_expired(share: &v1::Share, now_unix_ms: u64) -> bool {
+    (1..=now_unix_ms).contains(&share.expires_unix_ms)
 }
