@@ -5,12 +5,15 @@
 
 mod content_md5;
 mod cors;
+mod dispatcher;
 mod error_page;
 mod folder;
 #[cfg(fuzzing)]
 pub mod fuzz;
+mod grpc_services;
 mod listing;
 mod needs;
+mod plain;
 mod port;
 mod probes;
 mod request_log;

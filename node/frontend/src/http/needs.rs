@@ -18,6 +18,7 @@ pub(super) fn needs<'a>(budgets: &'a Budgets, route: Route, request: &Request<Bo
         Route::Objects(Rpc::Watch) => (&budgets.watches, 0),
         // A page, and the results so far.
         Route::OtherGrpc if path == "/holdfast.v1.Search/Find" => (&budgets.reads, 2 * LISTING_BYTES),
+        Route::OtherGrpc if path.starts_with("/holdfast.v1.Folders/") => (&budgets.reads, 2 * LISTING_BYTES),
         Route::OtherGrpc if path == "/holdfast.v1.Grants/Create" => (&budgets.reads, LISTING_BYTES),
         Route::OtherGrpc if path.starts_with("/holdfast.v1.Grants/") => (&budgets.reads, OBJECT_BYTES),
         Route::Plain if path.starts_with("/_s/") && path.ends_with('/') => (&budgets.reads, LISTING_BYTES),
