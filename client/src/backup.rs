@@ -6,12 +6,14 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_proto::v1;
 use holdfast_proto::v1::access_client::AccessClient;
 use holdfast_proto::v1::grants_client::GrantsClient;
+use holdfast_proto::v1::shares_client::SharesClient;
 
 use crate::access::{CHANGE_WORK_MS, changed};
 use crate::client::Client;
 use crate::error::Error;
 use crate::grants::{GRANT_WORK_MS, Grant};
 use crate::keyless::call;
+use crate::shares::ShareLink;
 
 /// What [`Client::import_settings`] takes of a backup's settings.
 #[derive(Clone, Debug, Default)]
@@ -90,6 +92,42 @@ impl Client {
             v1::ListGrantsRequest { bucket: bucket.to_owned(), prefix: prefix.to_owned(), page_token };
         let page = call!(self, GrantsClient, export, request, GRANT_WORK_MS)?;
         Ok((page.records, page.next_page_token))
+    }
+
+    /// As [`Self::export_grants`], for share links. A cluster below feature level 5 exports none.
+    pub async fn export_shares(
+        &self,
+        bucket: &str,
+        prefix: &str,
+        page_token: String,
+    ) -> Result<(Vec<Bytes>, String), Error> {
+        if self.state().router.feature_level() < Some(FeatureLevel::MERGE)
+            && self.learn_topology(self.timeout_or(None)).await? < FeatureLevel::MERGE
+        {
+            return Ok(Default::default());
+        }
+        let request =
+            v1::ListSharesRequest { bucket: bucket.to_owned(), prefix: prefix.to_owned(), page_token };
+        let page = call!(self, SharesClient, export, request, GRANT_WORK_MS)?;
+        Ok((page.records, page.next_page_token))
+    }
+
+    /// As [`Self::import_grants`], for share links. The URLs in the result have no token.
+    pub async fn import_shares(
+        &self,
+        bucket: &str,
+        prefix: &str,
+        records: Vec<Bytes>,
+        dry_run: bool,
+    ) -> Result<Vec<ShareLink>, Error> {
+        let request = v1::ImportSharesRequest {
+            bucket: bucket.to_owned(),
+            prefix: prefix.to_owned(),
+            records,
+            dry_run,
+        };
+        let restored = changed(call!(self, SharesClient, import, request, CHANGE_WORK_MS))?.restored;
+        Ok(restored.into_iter().map(|link| self.link_of(bucket, link)).collect())
     }
 
     /// Adds those of up to 100 exported grants that are under `prefix` and that the bucket lacks, even if they were revoked.

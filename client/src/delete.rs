@@ -72,7 +72,7 @@ impl Client {
     }
 
     /// Deletes every object whose key begins with `prefix`, and returns how many. That is not atomic: after an error some
-    /// are gone, and objects that are put meanwhile may stay.
+    /// are gone, and objects that are put meanwhile may stay. It first [ends the sharing](Client::unshare) there.
     ///
     /// Errors: `Invalid` for an empty prefix (see [`Client::delete_all`]), and those of [`Client::delete`].
     pub async fn delete_prefix(&self, bucket: &str, prefix: &str) -> Result<u64, Error> {
@@ -93,6 +93,7 @@ impl Client {
         let options =
             ListOptions { prefix: prefix.to_owned(), page_size: PAGE_SIZE, ..ListOptions::default() };
         let (mut lister, mut deleted) = (self.list(bucket, options)?, 0);
+        let unshared = self.unshare(bucket, prefix, Default::default()).await?;
         while let Some(page) = lister.next_page().await? {
             let deletes =
                 page.objects.iter().map(|info| self.delete(bucket, &info.key, DeleteOptions::default()));
@@ -104,6 +105,9 @@ impl Client {
             for result in results {
                 deleted += u64::from(result?.found);
             }
+        }
+        if unshared.kept > 0 {
+            self.unshare(bucket, prefix, Default::default()).await?;
         }
         Ok(deleted)
     }

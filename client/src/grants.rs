@@ -128,6 +128,17 @@ impl Client {
         self.list_grants(bucket, prefix, true).await
     }
 
+    /// Changes a grant's role. Its id and expiry stay. Errors with `NotFound` if it has ended.
+    pub async fn set_grant_role(&self, bucket: &str, id: &str, role: Role) -> Result<Grant, Error> {
+        let request = v1::SetGrantRoleRequest {
+            request_id: self.request_id(),
+            bucket: bucket.to_owned(),
+            id: id.to_owned(),
+            role: role.name().to_owned(),
+        };
+        Grant::from_wire(changed(call!(self, GrantsClient, set_role, request, GRANT_WORK_MS))?)
+    }
+
     /// Ends a grant on every node. `false`: there was none, perhaps because an earlier attempt of this call revoked it.
     pub async fn revoke_grant(&self, bucket: &str, id: &str) -> Result<bool, Error> {
         let request = v1::RevokeGrantRequest { bucket: bucket.to_owned(), id: id.to_owned() };

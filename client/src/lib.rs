@@ -63,6 +63,7 @@ mod error;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod find;
+mod folders;
 mod get;
 mod grants;
 mod hooks;
@@ -105,6 +106,7 @@ pub use error::Error;
 #[cfg(feature = "etcd")]
 pub use etcd::{EtcdOptions, endpoints_from_etcd};
 pub use find::{FindOptions, Found};
+pub use folders::{EndedSharing, RenamePrefixOptions, RenamedPrefix, UnshareOptions, Unshared};
 pub use get::{GetOptions, Head, Object};
 pub use grants::{Grant, GrantOptions, WhoAmI};
 pub use holdfast_core::access::{Recipient, Role};

@@ -37,6 +37,8 @@ pub struct ShareOptions {
 pub struct FolderOptions {
     /// It also lists the folder.
     pub list: bool,
+    /// It opens only this variant of each picture, and no other file.
+    pub image: ImageOptions,
     /// At most ten years.
     pub expires_in: Option<Duration>,
 }
@@ -125,7 +127,16 @@ impl Client {
             list: options.list,
             expires_in_s: whole_seconds(options.expires_in)?,
         };
-        Ok(self.link_of(bucket, changed(call!(self, SharesClient, create_folder, request, LIST_WORK_MS))?))
+        let made = if options.image.is_empty() {
+            call!(self, SharesClient, create_folder, request, LIST_WORK_MS)
+        } else {
+            let request = v1::CreateResizedFolderShareRequest {
+                folder: Some(request),
+                image: options.image.to_query(),
+            };
+            call!(self, SharesClient, create_resized_folder, request, LIST_WORK_MS)
+        };
+        Ok(self.link_of(bucket, changed(made)?))
     }
 
     /// This client's links to keys under `prefix`, or everybody's with an admin key. The oldest first.
@@ -163,7 +174,7 @@ impl Client {
         Ok(changed(call!(self, SharesClient, revoke, request, LIST_WORK_MS))?.revoked)
     }
 
-    fn link_of(&self, bucket: &str, share: v1::Share) -> ShareLink {
+    pub(crate) fn link_of(&self, bucket: &str, share: v1::Share) -> ShareLink {
         let v1::Share {
             id,
             key,
