@@ -14,9 +14,10 @@ use crate::folder::Folder;
 use crate::generation::{Generation, Summary};
 use crate::manifest::Entry;
 use crate::scope::Scope;
+use crate::sharing::SharingKind;
 use crate::window::{blocking, is_small};
 
-/// A bucket's name, and up to 100 of its exported grants.
+/// A bucket's name, and up to 100 of its exported grants or links.
 pub type GrantPage = (String, Vec<Bytes>);
 
 /// Generations of one folder, the oldest first.
@@ -36,8 +37,11 @@ pub trait Archive {
     fn later(&self) -> Result<Siblings<'_>, Error>;
     /// Its verified manifest: by bucket and key, and the newest version first.
     fn entries(&self) -> Result<Box<dyn Iterator<Item = Result<Entry, Error>> + '_>, Error>;
-    /// Its verified grants.
-    fn grants(&self) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error>;
+    /// Its verified grants or links.
+    fn sharing(
+        &self,
+        kind: SharingKind,
+    ) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error>;
     /// An entry's body. Errors at once if that is missing, and before its last piece if it is corrupt.
     fn body(&self, entry: &Entry) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error>;
     /// The name of the newest generation with an object in `scope`.
@@ -106,8 +110,13 @@ impl Archive for Stored<'_> {
         Ok(Box::new(self.generation.entries()?))
     }
 
-    fn grants(&self) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error> {
-        Ok(Box::new(self.generation.grants()?.map(crate::grants::read).transpose()?.into_iter().flatten()))
+    fn sharing(
+        &self,
+        kind: SharingKind,
+    ) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error> {
+        Ok(Box::new(
+            self.generation.sharing(kind)?.map(crate::sharing::read).transpose()?.into_iter().flatten(),
+        ))
     }
 
     fn body(&self, entry: &Entry) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {

@@ -91,7 +91,7 @@ pub async fn backup(
             }
             meter.on_object();
         }
-        draft.summary.grants += crate::grants::save(client, bucket, prefix, &draft.grants_path()).await?;
+        draft.add_sharing(client, bucket, prefix).await?;
     }
     if draft.summary.objects == 0 {
         observer.on_warning("the generation holds no objects");

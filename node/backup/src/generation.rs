@@ -1,4 +1,4 @@
-//! One generation: a folder with a summary, a manifest, the settings, any grants, and their checksums. It is written
+//! One generation: a folder with a summary, a manifest, the settings, any grants and links, and their checksums. It is written
 //! elsewhere and renamed into place, after everything that it references is durable.
 
 use std::collections::BTreeSet;
@@ -16,11 +16,11 @@ use crate::later::Settings;
 use crate::lineage::Lineage;
 use crate::manifest::{Entries, Entry};
 use crate::scope::Scope;
+use crate::sharing::SharingKind;
 
 const SUMMARY: &str = "generation.json";
 const OBJECTS: &str = "objects.jsonl";
 const SETTINGS: &str = "settings.json";
-const GRANTS: &str = "grants.txt";
 /// As `b3sum` writes them.
 const SUMS: &str = "B3SUMS";
 /// Several times the largest settings.
@@ -45,6 +45,9 @@ pub struct Summary {
     /// The grants in its scope.
     #[serde(default)]
     pub grants: u64,
+    /// The share links in its scope.
+    #[serde(default)]
+    pub links: u64,
     /// Only a generation of a cluster at feature level 5 has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<Lineage>,
@@ -123,12 +126,12 @@ impl Generation {
         Entries::open(&self.path.join(OBJECTS))
     }
 
-    /// The file of its grants, if it has any. Errors unless that has its checksum.
-    pub(crate) fn grants(&self) -> Result<Option<PathBuf>, Error> {
-        let path = self.path.join(GRANTS);
+    /// The file of its grants or links, if it has any. Errors unless that has its checksum.
+    pub(crate) fn sharing(&self, kind: SharingKind) -> Result<Option<PathBuf>, Error> {
+        let path = self.path.join(kind.file());
         let checked =
-            || check_sum(&self.path, GRANTS, hash_of(&path, |_| {}).required(&path)?).map(|()| path);
-        (self.summary.grants > 0).then(checked).transpose()
+            || check_sum(&self.path, &kind.file(), hash_of(&path, |_| {}).required(&path)?).map(|()| path);
+        (kind.count_in(&self.summary) > 0).then(checked).transpose()
     }
 
     pub(crate) fn settings(&self) -> Result<String, Error> {
@@ -209,8 +212,20 @@ impl<'a> Draft<'a> {
         written.and_then(|()| self.objects.write_all(b"\n")).at(&self.path)
     }
 
-    pub(crate) fn grants_path(&self) -> PathBuf {
-        self.path.join(GRANTS)
+    /// Saves the grants and links under a prefix.
+    pub(crate) async fn add_sharing(
+        &mut self,
+        client: &holdfast::Client,
+        bucket: &str,
+        prefix: &str,
+    ) -> Result<(), Error> {
+        for (kind, count) in
+            [(SharingKind::Grants, &mut self.summary.grants), (SharingKind::Links, &mut self.summary.links)]
+        {
+            *count +=
+                crate::sharing::save(client, kind, bucket, prefix, &self.path.join(kind.file())).await?;
+        }
+        Ok(())
     }
 
     pub(crate) fn commit(mut self, settings: &str) -> Result<Generation, Error> {
@@ -222,8 +237,9 @@ impl<'a> Draft<'a> {
             fs::write(self.path.join(file), text).at(&self.path)?;
             sums += &format!("{}  {file}\n", blake3::hash(text.as_bytes()));
         }
-        if self.summary.grants > 0 {
-            sums += &format!("{}  {GRANTS}\n", hash_of(&self.grants_path(), |_| {}).at(&self.path)?);
+        for kind in SharingKind::ALL.into_iter().filter(|kind| kind.count_in(&self.summary) > 0) {
+            let file = kind.file();
+            sums += &format!("{}  {file}\n", hash_of(&self.path.join(&file), |_| {}).at(&self.path)?);
         }
         let generations = self.folder.generations_path();
         fs::write(self.path.join(SUMS), sums)

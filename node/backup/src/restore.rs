@@ -23,6 +23,7 @@ use crate::listing::Listing;
 use crate::manifest::Entry;
 use crate::progress::{Meter, Observer};
 use crate::scope::Scope;
+use crate::sharing::SharingKind;
 use crate::strictest::Strictest;
 use crate::window::{OBJECTS_MAX, Window};
 use crate::witnesses::Witnesses;
@@ -38,6 +39,8 @@ pub struct RestoreOptions {
     pub loosen_settings: bool,
     /// Also its grants, including those that were revoked since.
     pub grants: bool,
+    /// Also its share links, including those that were revoked since.
+    pub links: bool,
     /// The generation whose keys, users, policies and issuers count. `None`: the newest, if that is certainly the latest.
     pub credentials_from: Option<String>,
     /// Change nothing.
@@ -66,6 +69,8 @@ pub struct Restored {
     pub expiring: u64,
     /// The grants that it has added, with their buckets.
     pub grants: Vec<(String, holdfast::Grant)>,
+    /// The share links that it has added, with their buckets.
+    pub links: Vec<(String, holdfast::ShareLink)>,
 }
 
 /// Restores a generation. It turns on [`Client::use_attributes`].
@@ -78,7 +83,12 @@ pub async fn restore(
 ) -> Result<Restored, Error> {
     let summary = archive.summary();
     let scope = if options.scope.covers(&summary.scope) { &summary.scope } else { &options.scope };
-    let grants = (options.grants && summary.grants > 0).then(|| archive.grants()).transpose()?;
+    let mut sharing = Vec::new();
+    for (kind, is_wanted) in [(SharingKind::Grants, options.grants), (SharingKind::Links, options.links)] {
+        if kind.count_in(summary) > 0 {
+            sharing.push((kind, is_wanted.then(|| archive.sharing(kind)).transpose()?));
+        }
+    }
     client.use_attributes();
     let mut settings = Importer::prepare(client, archive, options, scope, parse, observer).await?;
     let mut imported = settings.rehearse(archive, observer).await?;
@@ -115,17 +125,24 @@ pub async fn restore(
     if !options.dry_run {
         imported = settings.import(&settings.options).await?;
     }
-    if let Some(pages) = grants {
+    if sharing.iter().any(|(_, pages)| pages.is_some()) {
         let foreign = bucket_settings::recreated(client, &settings.json, &imported.settings.items).await?;
         for bucket in &foreign {
             observer.on_warning(&format!(
-                "bucket {bucket} was created anew with other settings, so it gets no grants"
+                "bucket {bucket} was created anew with other settings, so it gets no grants or links"
             ));
         }
         settings.reused.extend(foreign);
-        done.grants = crate::grants::restore(client, pages, scope, &settings.reused, options.dry_run).await?;
-    } else if summary.grants > 0 {
-        observer.on_warning("the generation's grants are left out: --grants restores them, including any that were revoked since");
+    }
+    for (kind, pages) in sharing {
+        let name = kind.name();
+        let Some(pages) = pages else {
+            let advice = "restores them, including any that were revoked since";
+            observer.on_warning(&format!("the generation's {name} are left out: --{name} {advice}"));
+            continue;
+        };
+        crate::sharing::restore(client, kind, pages, scope, &settings.reused, options.dry_run, &mut done)
+            .await?;
     }
     if done.expiring > 0 {
         observer.on_warning(&format!("{} of these objects are past an expiry rule, which deletes them at once: change the rule with `holdfast bucket set`, then restore them", done.expiring));

@@ -9,6 +9,7 @@ use crate::generation::{Generation, names, no_generation};
 use crate::manifest::Earlier;
 use crate::progress::{Meter, Observer};
 use crate::scope::Scope;
+use crate::sharing::SharingKind;
 
 /// Beyond this many damaged bodies none are remembered, and each generation's are read again.
 const DAMAGED_MAX: usize = 100_000;
@@ -74,7 +75,9 @@ impl Verifier<'_> {
     /// Whether its bodies are intact. Errors if its own files are not.
     fn check(&mut self, generation: Generation) -> Result<bool, Error> {
         generation.settings()?;
-        generation.grants()?;
+        for kind in SharingKind::ALL {
+            generation.sharing(kind)?;
+        }
         generation.check_manifest()?;
         let observer = self.meter.observer;
         if let failed @ 1.. = generation.summary.failed {

@@ -32,6 +32,9 @@ pub struct Restore {
     /// Also restore grants, including any that were revoked since the backup
     #[arg(long)]
     grants: bool,
+    /// Also restore share links, including any that were revoked since the backup
+    #[arg(long)]
+    links: bool,
     /// Take keys, users, policies and issuers from this generation, even if later ones have changed them [default: the newest]
     #[arg(long, value_name = "NAME", conflicts_with = "verify")]
     credentials_from: Option<String>,
@@ -39,7 +42,7 @@ pub struct Restore {
     #[arg(long)]
     dry_run: bool,
     /// Only check the generation's files against their BLAKE3. Needs no cluster
-    #[arg(long, conflicts_with_all = ["overwrite", "dry_run", "grants"])]
+    #[arg(long, conflicts_with_all = ["overwrite", "dry_run", "grants", "links"])]
     verify: bool,
     /// Print JSON
     #[arg(long)]
@@ -66,6 +69,7 @@ impl Restore {
             overwrite: self.overwrite,
             loosen_settings: self.loosen_settings,
             grants: self.grants,
+            links: self.links,
             credentials_from: self.credentials_from.clone(),
             dry_run: self.dry_run,
         };
@@ -106,6 +110,9 @@ impl Restore {
                 done.changes.get(&setting.name).into_iter().flatten().map(|change| format!("  {change}\n")),
             );
         }
+        for (bucket, link) in &done.links {
+            text += &format!("{verb} link {}: {}\n", link.id, super::share::sentence(bucket, link));
+        }
         for (bucket, grant) in &done.grants {
             text += &format!("{verb} grant {}: {}\n", grant.id, super::grant::sentence(bucket, grant));
         }
@@ -134,6 +141,7 @@ impl Restore {
             "expiring": done.expiring,
             "failed": done.failed,
             "grants": Vec::from_iter(done.grants.iter().map(|(bucket, grant)| super::grant::row(bucket, grant))),
+            "links": Vec::from_iter(done.links.iter().map(|(bucket, link)| super::share::row_without_url(bucket, link))),
             "settings": settings.collect::<Vec<_>>(),
         });
         format!("{json}\n")

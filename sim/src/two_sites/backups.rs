@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use node_backup::{
-    Archive, Entry, Error, GrantPage, Lineage, Observer, Progress, RestoreOptions, Restored, Scope, Sibling,
-    Siblings, Summary,
+    Archive, Entry, Error, GrantPage, Lineage, Observer, Progress, RestoreOptions, Restored, Scope,
+    SharingKind, Sibling, Siblings, Summary,
 };
 
 use super::record::Known;
@@ -27,6 +27,7 @@ struct Generation {
     entries: Vec<Entry>,
     bodies: BTreeMap<[u8; 32], Bytes>,
     grants: Vec<GrantPage>,
+    links: Vec<GrantPage>,
     objects: Vec<Stored>,
     known: Known,
 }
@@ -57,6 +58,7 @@ impl Backups {
             entries: Vec::new(),
             bodies: BTreeMap::new(),
             grants: Vec::new(),
+            links: Vec::new(),
             objects: site.objects().await?,
             known: site.known.clone(),
         };
@@ -81,6 +83,9 @@ impl Backups {
             let (records, _) = client.export_grants(bucket, "", String::new()).await.map_err(unexpected)?;
             generation.summary.grants += records.len() as u64;
             generation.grants.push((bucket.to_owned(), records));
+            let (records, _) = client.export_shares(bucket, "", String::new()).await.map_err(unexpected)?;
+            generation.summary.links += records.len() as u64;
+            generation.links.push((bucket.to_owned(), records));
         }
         self.0.push(generation);
         Ok(())
@@ -109,8 +114,12 @@ impl History {
         if !site.standbys().await?.is_empty() {
             return Ok(());
         }
-        let options =
-            RestoreOptions { overwrite: random.one_in(2), grants: random.one_in(4), ..Default::default() };
+        let options = RestoreOptions {
+            overwrite: random.one_in(2),
+            grants: random.one_in(4),
+            links: random.fork("links").one_in(4),
+            ..Default::default()
+        };
         let before = site.objects().await?;
         // Restoring a bucket into the cluster that has deleted it asks for its settings.
         let deleted = if is_new { Vec::new() } else { site.deleted_buckets().await? };
@@ -121,8 +130,8 @@ impl History {
             "the dry run of a restore has changed objects".to_owned()
         })?;
         let done = run(site, &chosen, options.clone(), &planned).await?;
-        let [shown, made] =
-            [&preview, &done].map(|it| (it.restored, it.failed, &it.settings, &it.changes, it.grants.len()));
+        let [shown, made] = [&preview, &done]
+            .map(|it| (it.restored, it.failed, &it.settings, &it.changes, it.grants.len(), it.links.len()));
         ensure(shown == made, "preview", || format!("a restore announced {preview:?}, and did {done:?}"))?;
         fire("sites-restored", done.restored);
         let after = site.objects().await?;
@@ -147,6 +156,9 @@ impl History {
             .filter(|item| item.restored && deleted.iter().any(|name| item.name.ends_with(name)))
         {
             self.record.accept(&mut site.known, &item.name);
+        }
+        for (_, link) in &done.links {
+            self.record.accept(&mut site.known, &link.id);
         }
         for (_, grant) in &done.grants {
             self.record.accept(&mut site.known, &grant.id);
@@ -192,8 +204,15 @@ impl Archive for Chosen<'_> {
         Ok(Box::new(self.onwards[0].entries.iter().cloned().map(Ok)))
     }
 
-    fn grants(&self) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error> {
-        Ok(Box::new(self.onwards[0].grants.iter().cloned().map(Ok)))
+    fn sharing(
+        &self,
+        kind: SharingKind,
+    ) -> Result<Box<dyn Iterator<Item = Result<GrantPage, Error>> + '_>, Error> {
+        let pages = match kind {
+            SharingKind::Grants => &self.onwards[0].grants,
+            SharingKind::Links => &self.onwards[0].links,
+        };
+        Ok(Box::new(pages.iter().cloned().map(Ok)))
     }
 
     fn body(&self, entry: &Entry) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
