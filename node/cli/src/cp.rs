@@ -12,13 +12,13 @@ use super::target::{Scope, Target};
 #[derive(Args, Clone, Debug)]
 pub struct Cp {
     #[command(flatten)]
-    connection: Connection,
+    pub(super) connection: Connection,
     /// The source object
     #[arg(value_name = "BUCKET/KEY")]
-    from: Target,
+    pub(super) from: Target,
     /// The destination, in any bucket. With a trailing slash the object keeps its name
     #[arg(value_name = "BUCKET/NEW-KEY")]
-    to: Scope,
+    pub(super) to: Scope,
     /// Only if the destination does not exist
     #[arg(long, conflicts_with = "if_version")]
     if_absent: bool,
@@ -27,7 +27,7 @@ pub struct Cp {
     if_version: Option<Version>,
     /// Print JSON
     #[arg(long)]
-    json: bool,
+    pub(super) json: bool,
 }
 
 impl Cp {

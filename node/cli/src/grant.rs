@@ -22,6 +22,8 @@ pub enum GrantCommand {
     /// List who has access under a prefix
     #[command(alias = "ls")]
     List(List),
+    /// Make a grant's recipient a viewer or an editor
+    SetRole(SetRole),
     /// Revoke one grant or invitation
     Revoke(Revoke),
 }
@@ -95,6 +97,23 @@ pub struct List {
     connection: Connection,
 }
 
+/// `holdfast grant set-role`.
+#[derive(Args, Clone, Debug)]
+pub struct SetRole {
+    /// Its bucket
+    #[arg(value_parser = BucketName::new)]
+    bucket: BucketName,
+    /// As `grant list` prints it
+    id: String,
+    /// viewer or editor
+    role: Role,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
 /// `holdfast grant revoke`.
 #[derive(Args, Clone, Debug)]
 pub struct Revoke {
@@ -126,6 +145,10 @@ impl GrantCommand {
             Self::Create(create) => (&create.scope.bucket, create.run().await?, create.json),
             Self::Accept(Accept { bucket, invitation, json, connection }) => {
                 (bucket, connection.client()?.accept_grant(bucket.as_str(), invitation.trim()).await?, *json)
+            }
+            Self::SetRole(SetRole { bucket, id, role, json, connection }) => {
+                let changed = connection.client()?.set_grant_role(bucket.as_str(), id.trim(), *role).await;
+                (bucket, changed.map_err(Failure::of_settings)?, *json)
             }
             Self::List(List { scope: Scope { bucket, prefix }, received, json, connection }) => {
                 let (client, bucket) = (connection.client()?, bucket.as_str());

@@ -40,6 +40,7 @@ mod ls;
 mod machines;
 mod mirror;
 mod moment;
+mod mv;
 mod outcome;
 mod output;
 mod progress;
@@ -136,9 +137,9 @@ pub enum ClientCommand {
     /// The copy is server-side: no data is downloaded.
     #[command(after_help = EXIT_CODES)]
     Cp(cp::Cp),
-    /// Rename an object
+    /// Rename an object, or with --recursive a folder
     #[command(after_help = EXIT_CODES)]
-    Mv(cp::Cp),
+    Mv(mv::Mv),
     /// Change an object's type, metadata or headers without uploading it again
     #[command(after_help = EXIT_CODES)]
     SetMetadata(update::SetMetadata),
@@ -396,7 +397,7 @@ async fn dispatch(command: ClientCommand) -> ExitCode {
         ClientCommand::Watch(watch) => watch.run().await,
         ClientCommand::Rm(rm) => rm.run().await,
         ClientCommand::Cp(copy) => copy.run(false).await,
-        ClientCommand::Mv(copy) => copy.run(true).await,
+        ClientCommand::Mv(rename) => rename.run().await,
         ClientCommand::SetMetadata(set) => set.run().await,
         ClientCommand::Update(update) => update.run().await,
         ClientCommand::Stat(stat) => stat.run().await,

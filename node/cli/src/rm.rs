@@ -2,7 +2,7 @@
 
 use clap::Args;
 use futures_util::TryStreamExt as _;
-use holdfast::{Client, Condition, DeleteOptions, ListOptions, OpId, Version};
+use holdfast::{Client, Condition, DeleteOptions, ListOptions, OpId, UnshareOptions, Version};
 use serde_json::json;
 
 use super::Connection;
@@ -21,12 +21,15 @@ pub struct Rm {
     /// The object; with --recursive, a folder
     #[arg(value_name = "BUCKET/KEY")]
     target: String,
-    /// All objects below BUCKET/PREFIX/; a missing final slash is added. Prints each key
+    /// All objects below BUCKET/PREFIX/; a missing final slash is added. Prints each key, and first ends their grants and links
     #[arg(short, long, conflicts_with_all = ["if_version", "must_exist", "op_id"])]
     recursive: bool,
     /// Only print what would be deleted
     #[arg(long, requires = "recursive")]
     dry_run: bool,
+    /// Keep the folder's grants and share links. They will open later files of these names
+    #[arg(long, requires = "recursive")]
+    keep_sharing: bool,
     /// Only if the object still has this version
     #[arg(long, value_name = "VERSION", conflicts_with = "must_exist")]
     if_version: Option<Version>,
@@ -76,6 +79,7 @@ impl Rm {
         let options = ListOptions { prefix: scope.prefix.clone(), ..ListOptions::default() };
         let entries = client.list(scope.bucket.as_str(), options)?.entries().map_err(Failure::from);
         let scope = &scope;
+        let kept = self.unshare(client, scope).await?;
         let removed = entries.map_ok(|entry| async move {
             let target = scope.target(entry.name())?;
             let deleted = !self.dry_run && {
@@ -95,6 +99,22 @@ impl Rm {
         if !removed.try_buffered(DELETES_PARALLEL).try_fold(false, print).await? {
             eprintln!("warning: there are no objects below {scope}");
         }
+        if kept > 0 && !self.dry_run && self.unshare(client, scope).await? > 0 {
+            return Err(Failure::failed(format!(
+                "{scope} got new files meanwhile, and is still shared: run the command again"
+            )));
+        }
         Ok(())
+    }
+
+    /// Answers how many grants and links can end only after their files.
+    async fn unshare(&self, client: &Client, scope: &Scope) -> Result<u64, Failure> {
+        if self.keep_sharing {
+            return Ok(0);
+        }
+        let options = UnshareOptions::default().dry_run(self.dry_run);
+        let done = client.unshare(scope.bucket.as_str(), &scope.prefix, options).await?;
+        super::mv::print_ended(scope.bucket.as_str(), &done.ended, self.dry_run);
+        Ok(done.kept)
     }
 }

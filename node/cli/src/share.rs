@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::Connection;
 use super::failure::Failure;
 use super::output::{print_rows, report, time_text};
-use super::sign::{Addressed, Shown};
+use super::sign::{Addressed, Resized, Shown};
 use super::target::{Scope, Target};
 
 const COLUMNS: [&str; 6] = ["id", "key", "creator", "created", "expires", "pinned"];
@@ -62,6 +62,8 @@ pub struct Folder {
     /// Also show the names of its files
     #[arg(long)]
     list: bool,
+    #[command(flatten)]
+    resized: Resized,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -124,16 +126,25 @@ impl ShareCommand {
 
                 Ok(())
             }
-            Self::Folder(Folder { scope: Scope { bucket, prefix }, expires_in, list, json, addressed }) => {
+            Self::Folder(Folder {
+                scope: Scope { bucket, prefix },
+                expires_in,
+                list,
+                resized,
+                json,
+                addressed,
+            }) => {
                 let mut options = FolderOptions::default();
                 (options.list, options.expires_in) = (*list, *expires_in);
+                options.image = resized.options();
                 let link = addressed
                     .client()?
                     .share_folder(bucket.as_str(), prefix, options)
                     .await
                     .map_err(Failure::of_settings)?;
+                let files = if link.image.is_empty() { "file" } else { "picture, in this size," };
                 eprintln!(
-                    "anybody with this link reads every present and later file under {bucket}/{prefix}"
+                    "anybody with this link reads every present and later {files} under {bucket}/{prefix}"
                 );
                 print_link(link, *json);
                 Ok(())
@@ -171,6 +182,18 @@ fn print_link(link: ShareLink, json: bool) {
 /// A token is `hfl_ID_MAC`.
 fn id_in(link: &str) -> &str {
     link.rsplit_once("hfl_").and_then(|(_, token)| token.split('_').next()).unwrap_or(link.trim())
+}
+
+pub(super) fn sentence(bucket: &str, link: &ShareLink) -> String {
+    format!("anyone with the link as reader of {bucket}/{}", link.key)
+}
+
+/// A link that was ended or restored. Nodes do not tell its token.
+pub(super) fn row_without_url(bucket: &str, link: &ShareLink) -> Value {
+    let mut row = row(link);
+    row["bucket"] = bucket.into();
+    row["url"] = Value::Null;
+    row
 }
 
 fn row(link: &ShareLink) -> Value {

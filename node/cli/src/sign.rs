@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast::{Client, Fit, ImageFormat, UrlOptions, Verb, Version};
+use holdfast::{Client, Fit, ImageFormat, ImageOptions, UrlOptions, Verb, Version};
 use node_objects::ByteCount;
 
 use super::Connection;
@@ -40,6 +40,13 @@ pub(super) struct Shown {
     /// The only version that it reads [default: whichever is current]
     #[arg(long)]
     version: Option<Version>,
+    #[command(flatten)]
+    resized: Resized,
+}
+
+/// The variant of a picture that a URL shows.
+#[derive(clap::Args, Clone, Debug)]
+pub(super) struct Resized {
     /// It shows the picture resized to this width
     #[arg(long, value_name = "PIXELS")]
     width: Option<u32>,
@@ -70,9 +77,21 @@ pub(super) struct Addressed {
 impl Shown {
     pub(super) fn options(&self) -> UrlOptions {
         let mut url = UrlOptions::default();
-        (url.version, url.image.width, url.image.height) = (self.version, self.width, self.height);
-        (url.image.fit, url.image.quality, url.image.format) = (self.fit, self.quality, self.format);
+        url.version = self.version;
+        url.image = self.resized.options();
         url
+    }
+}
+
+impl Resized {
+    pub(super) fn options(&self) -> ImageOptions {
+        let mut image = ImageOptions::default();
+        image.width = self.width;
+        image.height = self.height;
+        image.fit = self.fit;
+        image.quality = self.quality;
+        image.format = self.format;
+        image
     }
 }
 
