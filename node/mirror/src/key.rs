@@ -14,7 +14,7 @@ use crate::item::Item;
 use crate::progress::Progress;
 use crate::report::{Action, Change, Counts};
 use crate::run::{Pair, Run, unix_ms};
-use crate::sharing::{Shared, is_live};
+use crate::sharing::{Shared, has_moved, is_live};
 use crate::sides::{Effect, Sides};
 use crate::store::Place;
 use crate::takeover::Takeover;
@@ -74,7 +74,7 @@ impl Syncer {
         let mut refused = None;
         let mut stuck = 0;
         loop {
-            let sides = match listed.take() {
+            let mut sides = match listed.take() {
                 Some(sides) => sides,
                 None => Sides::read(&self.run, &self.pair, key).await?,
             };
@@ -85,7 +85,11 @@ impl Syncer {
             }
             self.on_seen(key, &sides);
             if self.stays_revoked(key, &sides) {
-                return Ok(Outcome::Kept);
+                if !has_moved(key, &sides) {
+                    return Ok(Outcome::Kept);
+                }
+                // A grant that keeps its lower role cannot follow a rename, and must not open the next folder of the old name.
+                sides.source.clear();
             }
             // Nothing has changed that explains the refusals, so the key has used the version's number up.
             stuck = if refused.take().as_ref() == Some(&sides) { stuck + 1 } else { 0 };

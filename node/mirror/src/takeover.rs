@@ -104,7 +104,17 @@ impl Takeover {
     ) -> Result<Option<String>> {
         let Some(item) = sides.source.last().filter(|item| is_live(&key, item)) else { return Ok(None) };
         let is_revoked = match sides.target.last() {
-            Some(own) => !is_live(&key, own),
+            Some(own) if !is_live(&key, own) => true,
+            Some(own) if own.blake3.is_some() && own.blake3 == item.blake3 => false,
+            Some(own) => {
+                let theirs = Shared::read(&*self.run.source, (&self.pair.from, &key), item)
+                    .await
+                    .map_err(Error::at_source)?;
+                let ours = Shared::read(&*self.run.target, (&self.pair.to, &key), own)
+                    .await
+                    .map_err(Error::at_target)?;
+                ours.was_lowered_from(&theirs)
+            }
             None if known.contains(&key) => true,
             None => {
                 let name = (&*self.pair.from, &*key);
