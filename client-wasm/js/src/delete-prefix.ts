@@ -2,6 +2,7 @@
 
 import { errorOf } from "./errors.js";
 import { type FolderCall, unshare } from "./folder-calls.js";
+import { tokenPrefixOf } from "./grants.js";
 import { CALLER, type StepOptions } from "./limits.js";
 import type { DeletePrefixOptions } from "./types.js";
 import { text } from "./words.js";
@@ -18,7 +19,12 @@ export async function deletePrefix(call: FolderCall, prefix: string, options: De
     return deleteObjects(call, prefix, options);
   }
   // Sharing ends first, so that an interrupted delete leaves no access.
-  const { kept } = await unshare(call, prefix);
+  const { kept, endedGrants } = await unshare(call, prefix);
+  // The store's own grant ends only if its folder is empty, and can then list nothing.
+  if (endedGrants.some((grant) => grant.path === prefix && tokenPrefixOf(grant, call.bucket) === call.client.grant)) {
+    options.onProgress?.({ deleted: 0 });
+    return 0;
+  }
   const deleted = await deleteObjects(call, prefix, options);
   if (kept > 0) {
     await unshare(call, prefix);

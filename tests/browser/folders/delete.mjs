@@ -19,13 +19,15 @@ export const scenarios = {
     await ann.grants.invite("ann/a/sub/", { role: "viewer" });
     const urls = [`${(await admin.shares.createFolder("ann/a/sub/")).url}1`, (await ann.shares.create("ann/a/sub/1")).url];
     await assert.rejects(eve.deletePrefix("ann/a/sub/"), { code: "forbidden" });
-    assert.deepEqual(await unshare(editor, "ann/a/", { dryRun: true }), { ...NONE_ENDED, endedHidden: 4, kept: 1 });
+    assert.deepEqual(await unshare(editor, "ann/a/", { dryRun: true }), { ...NONE_ENDED, endedGrants: [outer], endedHidden: 4, kept: 0 });
 
     assert.equal(await editor.deletePrefix("ann/a/sub/"), 1);
     await fill(ann, "ann/a/sub/1");
     assert.deepEqual(await Promise.all([textOf(eve, "ann/a/sub/1"), ...urls.map(textAt)]), ["forbidden", 401, 401]);
     assert.deepEqual(await sharingOf(admin), [outer]);
+    assert.deepEqual(await unshare(editor, "ann/a/"), { ...NONE_ENDED, kept: 1 });
     assert.equal(await editor.deletePrefix("ann/a/"), 2);
+    assert.equal(await userOf("bob").through(await ann.grants.create("ann/empty/", EDITOR)).deletePrefix("ann/empty/"), 0);
     assert.deepEqual(await sharingOf(admin), []);
   },
 

@@ -57,7 +57,7 @@ export interface RenamedPrefix extends RenamePrefixResult, EndedSharing {}
 
 /** Options of `unshare`. */
 export interface UnshareOptions {
-  /** Only tells what would end. */
+  /** Only tells what deleting the folder would end. */
   readonly dryRun?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
