@@ -108,7 +108,7 @@ export const scenarios = {
     assert.match(results[3][1], /width must be/);
     assert.match(results[4][1], /outside the signer's prefix/);
     assert(results.every(([, , src]) => src === undefined));
-    assert.equal(await count("signer"), 2);
+    assert.equal(await count("signer"), 3, "one for each folder, and one for the file in the forbidden folder");
   },
 
   async "unwatched-usage"({ page, load, admin, ann, count }) {
