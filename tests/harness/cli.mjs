@@ -34,6 +34,11 @@ export class Cli {
     return stdout;
   }
 
+  /** Runs a command that must succeed, with `--json`. */
+  async json(...args) {
+    return JSON.parse(await this.run(...args, "--json"));
+  }
+
   /** Writes `bytes` to a temporary file and returns its path. */
   async file(bytes) {
     const path = join(this.#scope.folder, randomUUID());

@@ -45,6 +45,11 @@ export class Server extends StorageNode {
     return new Cli(this.scope, binary, this.url, this.secrets ? [this.secrets.cliFlag] : []);
   }
 
+  /** The command line of the caller with this bearer token. */
+  async cliOf(token) {
+    return new Cli(this.scope, binary, this.url, [`--token-file=${await this.cli.file(token)}`]);
+  }
+
   spawn(binary, ...flags) {
     if (this.secrets) flags.push(this.secrets.serveFlag);
     return super.spawn(binary, `--peer-listen=127.0.0.1:${this.#peerPort}`, "--log-format=json", ...flags);
@@ -58,8 +63,8 @@ export class Server extends StorageNode {
   }
 
   /** Runs a command that must succeed, with `--json`. */
-  async json(...args) {
-    return JSON.parse(await this.cli.run(...args, "--json"));
+  json(...args) {
+    return this.cli.json(...args);
   }
 
   /** As the admin, unless `token` is given. `null` is anonymous. */
