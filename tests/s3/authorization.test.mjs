@@ -36,7 +36,7 @@ const CALLS_OF = {
   "narrowed-session": "getObject headObject",
   "other-user": FOR_ALL_USERS,
   user: `${FOR_ALL_USERS} putObject postObject copyObject getObject headObject getObjectAttributes deleteObject deleteObjects
-    listObjects listObjectsV2 listObjectVersions listMultipartUploads
+    listObjects listObjectsV2 listObjectVersions listMultipartUploads getObjectTagging putObjectTagging deleteObjectTagging
     createMultipartUpload uploadPart uploadPartCopy listParts completeMultipartUpload abortMultipartUpload`,
 };
 

@@ -35,6 +35,8 @@ test("sts", async (t) => {
   const cluster = await start(t, { flags: ["--user-uploads=3", "--access-log", "--log=debug"] });
   await ofSdks(t, cluster);
   await ofRules(t, cluster);
+  await ofTags(t, cluster);
+  await ofVersions(t, cluster);
   await ofTokens(t, cluster);
 
   await t.test("no token is logged", () => {
@@ -113,8 +115,15 @@ async function ofRules(t, cluster) {
   await t.test("parts that are sent at once stay within the quota", async () => {
     const max = await as("max");
     const upload = await uploadParts(max, at("users/max/cat"), []);
-    await Promise.allSettled([1, 2, 3, 4, 5].map((number) => addPart(max, upload, number, PART)));
-    assert.equal((await max.listParts(upload)).Parts?.[1], undefined);
+    const fitting = [1, 2];
+    await Promise.all(fitting.map((number) => addPart(max, upload, number, PART.subarray(0, 1.5 * MIB))));
+    // One more fits. Each counts the others' bytes in flight, so that one may be refused too.
+    const competing = [3, 4, 5, 6, 7];
+    const results = await Promise.allSettled(competing.map((number) => addPart(max, upload, number, PART)));
+    const stored = competing.filter((_, index) => results[index].status === "fulfilled");
+    assert(stored.length <= 1, `the parts ${stored} exceed the quota`);
+    for (const { reason } of results.filter(({ status }) => status === "rejected")) assert.equal(reason.name, OVER_QUOTA.name);
+    assert.deepEqual((await max.listParts(upload)).Parts.map(({ PartNumber }) => PartNumber), [...fitting, ...stored]);
   });
 
   await t.test("user-uploads counts the uploads of all of a user's sessions", async () => {
@@ -177,6 +186,92 @@ async function ofRules(t, cluster) {
   });
 }
 
+async function ofTags(t, cluster) {
+  const as = async (user) => cluster.sdk(1, { credentials: await assume(cluster.urls[0], issuer.token(user, { team: "red" })), maxAttempts: 1 });
+  const ned = await as("ned");
+  const Tagging = { TagSet: [{ Key: "by", Value: "call" }] };
+  const tagsOf = async (s3, name) => (await s3.getObjectTagging(name)).TagSet.map(({ Value }) => Value);
+
+  await t.test("a user tags its files with a put and with the tagging calls", async () => {
+    for (const name of [at("users/ned/tagged"), at("shared/tagged")]) {
+      await ned.putObject({ ...name, Body: "x", Tagging: "by=put" });
+      assert.deepEqual(await tagsOf(ned, name), ["put"]);
+      await ned.putObjectTagging({ ...name, Tagging });
+      assert.deepEqual(await tagsOf(ned, name), ["call"]);
+      await ned.deleteObjectTagging(name);
+      assert.deepEqual(await tagsOf(ned, name), []);
+    }
+  });
+
+  await t.test("the tagging calls reach no inbox, other owner's file, public file or old version", async () => {
+    const Bucket = await cluster.setBucket("tags", `versioning = true
+      allow = [
+        { prefix = "public/", verbs = ["read", "create", "replace"], anonymous = true },
+        { prefix = "{sub}/", verbs = ["read", "create", "replace", "history"] },
+      ]`);
+    const put = (s3, name) => s3.putObject({ ...name, Body: "x", ContentType: "image/png", Tagging: "by=put" });
+    const inbox = at("teams/red/tagged");
+    const foreign = at("shared/of-ola");
+    const open = { Bucket, Key: "public/tagged" };
+    const own = { Bucket, Key: "ned/tagged" };
+    const { VersionId } = await put(ned, own);
+    await Promise.all([put(ned, inbox), put(await as("ola"), foreign), put(ned, open), put(ned, own)]);
+    for (const name of [inbox, foreign, open, { ...own, VersionId }]) {
+      for (const call of ["getObjectTagging", "putObjectTagging", "deleteObjectTagging"]) await assert.rejects(ned[call]({ ...name, Tagging }), DENIED, `${call} ${name.Key}`);
+      assert.deepEqual(await tagsOf(cluster.sdk(), name), ["put"]);
+    }
+  });
+}
+
+async function ofVersions(t, cluster) {
+  const admin = cluster.sdk();
+  const Bucket = await cluster.setBucket("versioned", "versioning = true");
+  const current = { Bucket, Key: "cat" };
+  const Tagging = { TagSet: [{ Key: "a", Value: "b" }] };
+  const PLAIN = ["GetObject", "PutObject", "DeleteObject", "ListBucket", "GetObjectTagging", "PutObjectTagging", "DeleteObjectTagging"];
+  async function outcomeWith(actions, call, input) {
+    const policy = allowing(actions.map((action) => `s3:${action}`), "*");
+    const s3 = cluster.sdk(1, { credentials: await assume(cluster.urls[0], cluster.admin, policy), maxAttempts: 1 });
+    try {
+      const { Body, Errors } = await s3[call](input);
+      await Body?.transformToString();
+      return Errors?.[0]?.Code ?? "allowed";
+    } catch (error) {
+      // The response to a HEAD has only a status.
+      return call === "headObject" && error.$metadata.httpStatusCode === 403 ? DENIED.name : error.name;
+    }
+  }
+
+  for (const [call, action, inputOf = (old) => ({ ...old, Tagging })] of [
+    ["getObject", "GetObjectVersion"],
+    ["headObject", "GetObjectVersion"],
+    ["copyObject", "GetObjectVersion", ({ Key, VersionId }) => ({ Bucket, Key: "copy", CopySource: `${Bucket}/${Key}?versionId=${VersionId}` })],
+    ["deleteObject", "DeleteObjectVersion"],
+    ["deleteObjects", "DeleteObjectVersion", (old) => ({ Bucket, Delete: { Objects: [old] } })],
+    ["listObjectVersions", "ListBucketVersions"],
+    ["getObjectTagging", "GetObjectVersionTagging"],
+    ["putObjectTagging", "PutObjectVersionTagging"],
+    ["deleteObjectTagging", "DeleteObjectVersionTagging"],
+  ]) {
+    await t.test(`a session's ${call} reaches an old version only with s3:${action}`, async () => {
+      const { VersionId } = await admin.putObject({ ...current, Body: "old" });
+      await admin.putObject({ ...current, Body: "new" });
+      const old = { ...current, VersionId };
+      // A call on tags also needs the right to read its version.
+      const others = action.endsWith("Tagging") ? [...PLAIN, "GetObjectVersion"] : PLAIN;
+      assert.equal(await outcomeWith(others, call, inputOf(old)), DENIED.name);
+      await assertBytes(admin, old, "old");
+      assert.equal(await outcomeWith([...others, action], call, inputOf(old)), "allowed");
+    });
+  }
+
+  await t.test("the plain actions still read and delete the current object", async () => {
+    assert.equal(await outcomeWith(["GetObject"], "getObject", current), "allowed");
+    assert.equal(await outcomeWith(["DeleteObject"], "deleteObject", current), "allowed");
+    await assertAbsent(admin, current);
+  });
+}
+
 async function ofTokens(t, cluster) {
   const { urls: [url, otherUrl], admin } = cluster;
   const jwt = issuer.token("ann");
@@ -204,6 +299,13 @@ async function ofTokens(t, cluster) {
   ]) {
     await t.test(`STS refuses with "${cause.source}"`, async () => assert.match((await answers(sts(url, caller, fields), outcome)).body, cause));
   }
+
+  await t.test("a word in a refusal's message does not choose its code", async () => {
+    const iss = "https://passports.test";
+    await cluster.cli.run("issuer", "set", "passports", `--url=${iss}`, "--audience=my passport has expired", "--secret-file", await cluster.cli.file(issuer.secret));
+    const { body } = await answers(sts(url, issuer.token("ann", { iss })), "400 InvalidIdentityToken");
+    assert.match(body, /my passport has expired/);
+  });
 
   await t.test("the largest session works", async () => {
     await answers(list(await assume(url, admin, allowing("s3:*", "app", { Sid: "x".repeat(11_900) }))), "200");
