@@ -72,6 +72,9 @@ function subjectOf(rpc, { folder, inline, large, scratch, chunks }) {
   if (rpc === "Streams/Get") return { key: large };
   if (rpc.startsWith("Versions/")) return versionSubjectOf(rpc, inline, scratch);
   if (/\/(Get|Head)/.test(rpc)) return { key: inline };
+  // A real run would end the link that other routes read through.
+  if (rpc.startsWith("Folders/")) return { from: `${folder}from/`, to: `${folder}to/`, dry_run: 1 };
+  if (rpc === "Shares/CreateResizedFolder") return { request_id: randomBytes(16), image: "width=64" };
   if (rpc.startsWith("Shares/")) return { key: inline, request_id: randomBytes(16), id: "0".repeat(44) };
   if (rpc.startsWith("Grants/")) return { path: folder, role: "editor", request_id: randomBytes(16), id: "0".repeat(32) };
   if (rpc === "Search/Find") return { sort: "newest", limit: 1000 };

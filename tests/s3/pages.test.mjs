@@ -14,7 +14,7 @@ import { FORBIDDEN, OK, rpc, validFields } from "./harness/rpc.mjs";
 import { encodeForm, send, Wire } from "./harness/wire.mjs";
 
 const [FOREIGN, APP, LISTED] = ["foreign", "app", "admin"].map((name) => ({ origin: `https://${name}.test`, "sec-fetch-site": "cross-site" }));
-const ON_OBJECTS = /^(Objects|Metadata|Chunks|Streams|Watch|Shares|Search|Grants(?!\/(Explain|Export|Import))|Versions(?!\/Expire))\/|^Usage\/Get$|^Access\/(Sign|CreateSigner)$/;
+const ON_OBJECTS = /^(Objects|Metadata|Chunks|Streams|Watch|Folders|Shares(?!\/(Export|Import))|Search|Grants(?!\/(Explain|Export|Import))|Versions(?!\/Expire))\/|^Usage\/Get$|^Access\/(Sign|CreateSigner)$/;
 const OPEN = ["Cluster/Topology", "Cluster/Status", "Access/ListBuckets"];
 
 test("pages", async (t) => {
