@@ -11,6 +11,7 @@ import { checkClients } from "./clients.mjs";
 import { Deployment } from "./deployment.mjs";
 import * as level from "./feature-level.mjs";
 import { History } from "./history.mjs";
+import { SharedFolders } from "./shared-folders.mjs";
 import { testUpgradeFrom } from "./upgrade.mjs";
 
 const RELEASED_LEVEL = 4;
@@ -26,6 +27,8 @@ testUpgradeFrom("82564f5b", async ({ scope, step, ...versions }) => {
     const cliWith = (tokenFile) => released.signedIn({ tokenFile }).cli(nodes);
     return writeSample({ scope, node: encrypted, cli: released.cli(nodes), cliWith, issuer: access.issuer, partSizes: TWO_PARTS });
   });
+  const folders = await SharedFolders.create({ released, current, nodes, issuer: access.issuer });
+  const checkRename = await step("the released version shares a folder", () => folders.prepareRename());
   const apps = [released, current].map((version) => version.signedIn(access.appCredentials));
 
   async function checkEveryNode(expectedLevel = RELEASED_LEVEL) {
@@ -44,6 +47,8 @@ testUpgradeFrom("82564f5b", async ({ scope, step, ...versions }) => {
   await step("settings changed through a new node reach the released ones", () => access.checkRevocation(current, encrypted, nodes));
   await step("a new node deploys the site and joins an upload", () => rewrite(current, encrypted));
   await step("new clients work on the mixed cluster", () => checkClients(current, nodes));
+  await step("a folder's delete ends its sharing on the mixed cluster", () => folders.checkDelete());
+  await step("the mixed cluster renames only a folder without sharing", () => folders.checkMixedRename({ upgraded: encrypted, old: last }));
   await step("roll the encrypted node back", () => cluster.restart(encrypted, released));
   await step("released nodes serve what the new one wrote", checkEveryNode);
   for (const node of [encrypted, second]) await step(`upgrade ${node.name}`, () => cluster.restart(node, current));
@@ -52,6 +57,7 @@ testUpgradeFrom("82564f5b", async ({ scope, step, ...versions }) => {
   await step("upgrade the last node", () => cluster.restart(last, current));
   await step("the level rises by itself", () => level.untilCurrentLevel(current, nodes));
   await step("every node serves everything at the new level", () => checkEveryNode(level.CURRENT_LEVEL));
+  await step("the released version's sharing moves with its folder", checkRename);
   await step("the released CLI revokes the old grant", () => revokeGrant(sample, released.cli(nodes)));
   await step("the released CLI deploys the site", () => rewrite(released, second));
   await step("every node refuses the grant, and serves the new release", () => checkEveryNode(level.CURRENT_LEVEL));
