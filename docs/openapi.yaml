@@ -114,7 +114,7 @@ paths:
     get:
       operationId: getFolderFile
       summary: Read through a folder link
-      description: Ranges and conditions work as when you [read an object](#read-an-object).
+      description: Ranges and conditions work as when you [read an object](#read-an-object). A link with a picture size serves only that variant, and needs no query.
       security: []
       parameters:
         - *bucket
