@@ -25,11 +25,14 @@ pub struct PublicGrants(BTreeMap<String, BTreeSet<Verb>>);
 
 /// Whether the object's own ACL could allow a read that the rules may not.
 pub fn depends_on_acl(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> bool {
+    let is_pinned = caller.grant().is_some_and(|grant| grant.pin.hash.is_some());
     policy.object_acls
         && action.verb == Verb::Read
         && !matches!(caller, Caller::Link(_))
-        && decide(policy, caller, action)
-            .map_or_else(|denial| denial == Denial::NoGrant, |permit| permit.is_own_only)
+        && decide(policy, caller, action).map_or_else(
+            |denial| denial == Denial::NoGrant,
+            |permit| permit.is_own_only || permit.is_lent && is_pinned,
+        )
 }
 
 impl Acl {
