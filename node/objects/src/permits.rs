@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use holdfast_core::condition::Condition;
@@ -17,9 +18,12 @@ use node_backend::request::Put;
 use node_backend::writer::WritePolicy;
 use node_env::tasks;
 use node_env::trail::{self, Stage, timed};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::usage::quota::{Growth, Quotas, Reservation};
+
+/// A repeated put waits this long for its spare upload to be freed.
+const SPARE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Issues the permits of one node.
 pub(crate) struct Permits {
@@ -162,7 +166,7 @@ impl WritePermit {
 }
 
 /// Makes an upload an object. An attempt before this one may have done so with an upload of its own: then this one
-/// is given up, and nobody waits for that.
+/// is given up.
 async fn put_uploaded(
     backend: Arc<dyn Backend>,
     put: Put,
@@ -173,11 +177,15 @@ async fn put_uploaded(
     let record = backend.put(put, &policy, deadline).await?;
     if let Some((name, upload)) = repeated {
         let version = record.version;
-        tasks::spawn(async move {
+        let freed = tasks::spawn(async move {
             if let Ok(written) = backend.written(&name, version, soon()).await {
                 backend.give_up_if_spare(&name, upload, &written).await;
             }
         });
+        // The caller's next write would hide which upload is the spare one.
+        drop(
+            timeout(SPARE_WAIT_MAX.min(deadline.saturating_duration_since(Instant::now()) / 2), freed).await,
+        );
     }
     Ok(record)
 }
