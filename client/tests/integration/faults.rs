@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::faulty::{Fault, FaultyCluster};
@@ -58,11 +59,23 @@ async fn timed_out<T>(call: impl Future<Output = Result<T, Error>>, has_arrived:
 }
 
 /// Puts and gets from 16 tasks, with a fault in the middle. A silent attempt is not given up before the deadline, so a
-/// call to a hung node needs a hedge to succeed.
-async fn load(strike: impl FnOnce(&mut FaultyCluster)) {
+/// call to a hung node needs a hedge to succeed. Answers how often the client has dialled.
+async fn load(strike: impl FnOnce(&mut FaultyCluster)) -> usize {
+    struct Counted {
+        inner: Arc<dyn Connect>,
+        dials: AtomicUsize,
+    }
+    impl Connect for Counted {
+        fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxIo>> {
+            self.dials.fetch_add(1, Ordering::Relaxed);
+            self.inner.connect(address)
+        }
+    }
     let mut cluster = FaultyCluster::start();
     let policy = Policy { attempt_silence_ms_max: 600_000, ..Policy::NEAR };
-    let client = &Client::new(ClientOptions { policy, ..options(&cluster.urls()) }).unwrap();
+    let counted = Arc::new(Counted { inner: options(&cluster.urls()).connect, dials: AtomicUsize::new(0) });
+    let client =
+        &Client::new(ClientOptions { policy, connect: counted.clone(), ..options(&cluster.urls()) }).unwrap();
     let rounds = async |task: u32, count: u32| {
         for n in 0..count {
             let key = format!("{task}/{n}");
@@ -77,11 +90,14 @@ async fn load(strike: impl FnOnce(&mut FaultyCluster)) {
     };
     tokio::join!(striking, join_all((1..16).map(|task| rounds(task, 50))));
     assert!(cluster.requests(1) > 0);
+    counted.dials.load(Ordering::Relaxed)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_node_fails_nothing_and_costs_little() {
-    load(|cluster| cluster.kill(1)).await;
+    let dials = load(|cluster| cluster.kill(1)).await;
+    // A client that kept choosing the dead node would dial it for a third of the 1,100 calls that follow.
+    assert!((3..100).contains(&dials), "{dials} dials");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -143,14 +143,27 @@ async fn damage_is_repaired_without_giving_up_intact_chunks() {
     }
 }
 
-#[tokio::test]
-async fn more_joins_than_the_disk_has_turns_all_end() {
-    let Scene { disk, parts, body, .. } = Scene::new().await;
-    let uploads = Uploads::open(&env(&disk, 1, Blocking::Threads)).unwrap();
-    let joins = (10..50).map(|id| uploads.join(&body.name, UploadId(id), parts.clone()));
-    for joined in futures_util::future::join_all(joins).await {
-        assert_eq!(joined.unwrap().hash, body.hash);
-    }
+/// A read-ahead that is not polled would keep the one free turn, for which the join's hash then waits.
+#[test]
+fn a_join_ends_while_others_hold_all_of_the_disks_turns_but_one() {
+    const TURNS: usize = 8;
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().max_blocking_threads(1).build().unwrap();
+    runtime.block_on(async {
+        let scene = Scene::new().await;
+        let uploads = Uploads::open(&env(&scene.disk, 1, Blocking::Threads)).unwrap();
+        let Part::Sealed(part) = &scene.parts[0] else { panic!("the first part has a file") };
+        // While the only thread waits, the first reads take all turns. The others get theirs later, and are never polled again.
+        let (open, gate) = std::sync::mpsc::channel();
+        tokio::task::spawn_blocking(move || gate.recv());
+        let mut reads = Vec::from_iter((1..2 * TURNS).map(|_| Box::pin(uploads.read_from_disk(part, 1))));
+        for read in &mut reads {
+            assert!(futures_util::FutureExt::now_or_never(read).is_none());
+        }
+        open.send(()).unwrap();
+        let joined = tokio::time::timeout(std::time::Duration::from_secs(60), scene.join(&uploads)).await;
+        assert_eq!(joined.expect("the join is deadlocked"), Ok(()));
+    });
 }
 
 #[tokio::test]
