@@ -35,7 +35,7 @@ impl SystemTable {
     /// Their parts.
     pub const PARTS: Self = Self { prefix: "parts/", reserve: Reserve::Nothing };
     /// Share links. A read may have to finish a link's move. A new link's pointer comes first, and is refused on a full disk.
-    pub const SHARES: Self = Self { prefix: "shares/", reserve: Reserve::Half };
+    pub const SHARES: Self = Self { prefix: "shares/", reserve: Reserve::All };
     /// Grants. A revocation is a put, and must work on a full disk. A new grant's pointers come first, and are refused there.
     pub const GRANTS: Self = Self { prefix: "grants/", reserve: Reserve::All };
     /// Pointers to grants, by recipient and by path, and to share links by path.

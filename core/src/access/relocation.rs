@@ -64,6 +64,19 @@ pub enum Likeness {
     Content,
 }
 
+/// What the two paths say of a departure, to a reader who does not know whether its rename still runs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Whereabouts {
+    /// The files are at the old path, perhaps edited.
+    Unmoved,
+    /// Some files have moved.
+    Split,
+    /// The files are at the new path.
+    Moved,
+    /// The files have left, and were then changed or deleted. Neither path is known to be the shared one.
+    Lost,
+}
+
 impl File {
     /// Whether a rename may replace `other` with this file without losing anything.
     pub fn has_copy_in(&self, other: &Self) -> bool {
@@ -124,6 +137,19 @@ impl Departure {
         }
     }
 
+    /// Where the files are.
+    pub fn whereabouts(&self, source: &Files, target: &Files) -> Whereabouts {
+        let has_left = self.has_left(source);
+        if self.has_arrived(source, target, Likeness::Content) {
+            return if has_left { Whereabouts::Moved } else { Whereabouts::Split };
+        }
+        if !has_left || source.has_more || self.witnesses.is_empty() {
+            return Whereabouts::Unmoved;
+        }
+        let was_edited = self.has_name_in(source) && !self.has_name_in(target);
+        if was_edited { Whereabouts::Unmoved } else { Whereabouts::Lost }
+    }
+
     /// Whether the old path shows none of its files any more. It may hold later ones.
     pub fn has_left(&self, source: &Files) -> bool {
         let is_original = |file: &File| {
@@ -143,5 +169,13 @@ impl Departure {
                 Likeness::Content => file.content == witness.content,
             })
         })
+    }
+
+    fn has_name_in(&self, files: &Files) -> bool {
+        files
+            .listed
+            .iter()
+            .map(File::witness)
+            .any(|file| self.witnesses.iter().any(|own| own.name == file.name))
     }
 }

@@ -84,12 +84,12 @@ impl Syncer {
                 self.progress.confirm().await?;
             }
             self.on_seen(key, &sides);
-            if self.stays_revoked(key, &sides) {
-                if !has_moved(key, &sides) {
-                    return Ok(Outcome::Kept);
-                }
-                // A grant that keeps its lower role cannot follow a rename, and must not open the next folder of the old name.
+            // A grant that keeps its lower role cannot follow a rename, and must not open the next folder of the old name.
+            if self.revoked.contains(key) && has_moved(key, &sides) {
                 sides.source.clear();
+            }
+            if self.stays_revoked(key, &sides) {
+                return Ok(Outcome::Kept);
             }
             // Nothing has changed that explains the refusals, so the key has used the version's number up.
             stuck = if refused.take().as_ref() == Some(&sides) { stuck + 1 } else { 0 };

@@ -43,8 +43,9 @@ pub(crate) fn is_live(key: &str, item: &Item) -> bool {
 /// Whether a grant is live at both sides, but with different paths or recipients.
 pub(crate) fn has_moved(key: &str, sides: &Sides) -> bool {
     let Some((source, target)) = sides.source.last().zip(sides.target.last()) else { return false };
-    let differs = |name: &&str| source.head.metadata.get(*name) != target.head.metadata.get(*name);
-    is_live(key, target) && ["pointers", "moving-to"].iter().any(differs)
+    let differs = |name: &str| source.head.metadata.get(name) != target.head.metadata.get(name);
+    is_live(key, target)
+        && (differs("pointers") || source.head.metadata.contains_key("moving-to") && differs("moving-to"))
 }
 
 pub(crate) fn partition_of(bucket: &str, key: &str) -> Partition {

@@ -15,7 +15,7 @@ use holdfast_proto::v1;
 use node_settings::document::Snapshot;
 
 use super::maker::remake;
-use super::pending::{PendingMove, files_at, list_files};
+use super::pending::{FILES_MAX, PendingMove, Settled, files_at, list_files};
 use super::{Row, StoredGrant, StoredLink, Table, index};
 use crate::authorizer::Authorizer;
 use crate::context::RequestContext;
@@ -23,6 +23,8 @@ use crate::signer::check_level_5;
 
 /// The rows of each kind in one step. Each may need two listings.
 const STEP_ROWS: Limit = Limit::new("delegations in a step of a folder", 16, 1);
+/// Under `owner = true`, the owners of about 5,000 files are checked. The sharing of a larger folder ends after its files.
+const OWNER_PAGES_MAX: usize = 40;
 
 /// One caller's view of the delegations under a prefix. The caller may list that prefix.
 pub struct FolderSharing<'a> {
@@ -130,17 +132,20 @@ impl FolderSharing<'_> {
         key: &str,
     ) -> Result<Option<(R, Verdict)>, Error> {
         loop {
-            let mut read = table.read(index::id_in(key)).await?;
-            // A repeated rename reports the end that it has announced. Any other pending move is settled first.
-            if read.row.as_ref().is_some_and(|row| {
-                row.pending().is_some() && !self.announced(row, step).is_some_and(|it| it.ends)
-            }) {
-                read = table.get(index::id_in(key)).await?;
-            }
-            let Some(mut row) = read.row.clone().filter(|row| table.is_listed(row, key, self.prefix)) else {
-                return Ok(None);
+            let read = table.read(index::id_in(key)).await?;
+            let Some(mut row) = read.row.clone() else { return Ok(None) };
+            let is_listed = table.is_listed(&row, key, self.prefix);
+            let has_ended = match self.settle(table, step, &row).await? {
+                Settled::Unchanged => false,
+                Settled::Changed(row) => {
+                    table.replace(&read, &row).await?;
+                    continue;
+                }
+                Settled::Ended => true,
             };
             let verdict = match step {
+                _ if has_ended && (is_listed || self.is_moving_in(&row)) => Verdict::End,
+                _ if !is_listed => return Ok(None),
                 Step::End => self.judge_end(table, &row).await?,
                 Step::Announce(to) => self.judge_announcement(
                     &row,
@@ -172,10 +177,53 @@ impl FolderSharing<'_> {
         }
     }
 
+    /// What an earlier announcement has made of the row.
+    async fn settle<R: Row>(&self, table: &Table<R>, step: Step<'_>, row: &R) -> Result<Settled<R>, Error> {
+        let Some(mut pending) = row.pending().cloned() else { return Ok(Settled::Unchanged) };
+        // The last step of that very rename knows more than other readers.
+        if matches!(step, Step::Finish(_)) && self.announced(row, step).is_some() {
+            return Ok(Settled::Unchanged);
+        }
+        let mut row = row.clone();
+        pending.is_in_use &= self.own_grant() == Some(row.id());
+        row.set_pending(Some(pending));
+        let settled = Settled::of(table, &row).await?;
+        if matches!(settled, Settled::Unchanged) && self.is_moving_in(&row) && !self.dry_run {
+            // Its half-filled target is being deleted or renamed, so a later folder of that name is another one.
+            row.set_pending(None);
+            return Ok(Settled::Changed(row));
+        }
+        Ok(settled)
+    }
+
+    /// Whether the row is on its way from outside the prefix to files that this call removes.
+    fn is_moving_in(&self, row: &impl Row) -> bool {
+        let is_removed =
+            |to: &str| to.starts_with(self.prefix) && self.right_to(Verb::Delete, to) != Backing::Nothing;
+        !row.path().starts_with(self.prefix) && row.pending().is_some_and(|pending| is_removed(&pending.to))
+    }
+
+    /// Whether the caller is known to own every file at the path.
+    async fn owns_all<R: Row>(&self, table: &Table<R>, path: &Path) -> Result<bool, Error> {
+        let mut files = files_at(table, path).await?;
+        for _ in 0..OWNER_PAGES_MAX {
+            let has_more = std::mem::take(&mut files.has_more);
+            let is_owned = files.belong_to(self.context.principal.owner());
+            if !is_owned || !has_more {
+                return Ok(is_owned);
+            }
+            let after = files.listed.last().map(|file| &*file.name);
+            files =
+                list_files(&*table.backend, self.bucket, path.as_str(), after, 2 * FILES_MAX, table.deadline)
+                    .await?;
+        }
+        Ok(false)
+    }
+
     async fn judge_end<R: Row>(&self, table: &Table<R>, row: &R) -> Result<Verdict, Error> {
         let may_end = match self.right_to(Verb::Delete, row.path()) {
             Backing::Nothing => return Ok(Verdict::Skip),
-            Backing::OwnObjects => self.may_delete(row, &files_at(table, &row.delegation()?.path).await?),
+            Backing::OwnObjects => self.owns_all(table, &row.delegation()?.path).await?,
             Backing::All if self.own_grant() == Some(row.id()) && !self.dry_run => {
                 list_files(&*table.backend, self.bucket, self.prefix, None, 1, table.deadline)
                     .await?

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::access::relocation::{Departure, File, Files, Likeness, WITNESSES_MAX, Witness};
+use holdfast_core::access::relocation::{Departure, File, Files, WITNESSES_MAX, Whereabouts, Witness};
 use holdfast_core::access::{Delegation, Path};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::table::{Row, Table};
 
 /// The files that are read at each of a delegation's paths: its witnesses, and as many that were added among them.
-const FILES_MAX: usize = 2 * WITNESSES_MAX;
+pub(super) const FILES_MAX: usize = 2 * WITNESSES_MAX;
 /// Each use of a row with a pending move costs a listing. So the move is forgotten if no file has arrived after this time.
 const ABANDONED_MS: u64 = 86_400_000;
 
@@ -67,20 +67,20 @@ impl PendingMove {
             ..Self::default()
         };
         pending.ends = moved.is_none();
-        if let Some(rules) = moved.and_then(|moved| moved.rules.as_ref()) {
-            pending.rests_on_rules = true;
-            pending.rules = rules.iter().map(|(id, length)| (*id, *length as u32)).collect();
+        if let Some(moved) = moved {
+            pending.set_rules(moved);
         }
         pending
     }
 
-    pub(crate) fn to(&self) -> &str {
-        &self.to
+    /// The new path, unless the delegation is to end.
+    pub fn destination(&self) -> Option<&str> {
+        (!self.ends).then_some(&self.to)
     }
 
-    /// Has the delegation end with the rename, instead of moving.
-    pub(crate) fn forbid(&mut self) {
-        self.ends = true;
+    pub(crate) fn set_rules(&mut self, moved: &Delegation) {
+        self.rests_on_rules = moved.rules.is_some();
+        self.rules = moved.rules.iter().flatten().map(|(id, length)| (*id, *length as u32)).collect();
     }
 
     pub(super) fn departure(&self) -> Departure {
@@ -104,7 +104,7 @@ impl PendingMove {
 
 impl<R: Row> Settled<R> {
     pub(super) async fn of(table: &Table<R>, row: &R) -> Result<Self, Error> {
-        let Some(pending) = row.pending() else { return Ok(Self::Unchanged) };
+        let Some(pending) = row.pending().filter(|_| !table.is_standby) else { return Ok(Self::Unchanged) };
         let is_old = pending.noted_unix_ms.saturating_add(ABANDONED_MS) < table.backend.ambient().unix_ms();
         let departure = pending.departure();
         let path = row.delegation()?.path;
@@ -116,21 +116,18 @@ impl<R: Row> Settled<R> {
             return Ok(Self::Unchanged);
         }
         let target = files_at(table, &Path::new(pending.to.clone(), path.is_folder())).await?;
-        let has_arrived = departure.has_arrived(&source, &target, Likeness::Content);
-        if has_left && has_arrived {
-            sometimes!("a reader finishes the move of a delegation");
-            return Ok(if pending.ends {
-                Self::Ended
-            } else {
-                Self::Changed(pending.applied_to(row.clone()))
-            });
-        }
-        if is_old && !has_arrived {
-            let mut row = row.clone();
-            row.set_pending(None);
-            return Ok(Self::Changed(row));
-        }
-        Ok(Self::Unchanged)
+        let whereabouts = departure.whereabouts(&source, &target);
+        sometimes!(whereabouts == Whereabouts::Moved, "a reader finishes the move of a delegation");
+        Ok(match whereabouts {
+            Whereabouts::Moved if !pending.ends => Self::Changed(pending.applied_to(row.clone())),
+            Whereabouts::Moved | Whereabouts::Lost => Self::Ended,
+            Whereabouts::Unmoved if is_old => {
+                let mut row = row.clone();
+                row.set_pending(None);
+                Self::Changed(row)
+            }
+            Whereabouts::Unmoved | Whereabouts::Split => Self::Unchanged,
+        })
     }
 }
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use holdfast_core::access::Delegation;
+use holdfast_core::access::{Delegation, Verb};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
@@ -21,6 +21,8 @@ use tokio::time::Instant;
 
 use super::pending::{PendingMove, Settled};
 use super::{index, uploads};
+use crate::authorizer::Authorizer;
+use crate::context::RequestContext;
 use crate::link::LinkToken;
 
 /// Each row of a page costs a quorum read.
@@ -72,7 +74,7 @@ pub struct Table<R> {
     pub(crate) bucket: BucketName,
     pub(crate) deadline: Instant,
     /// Only a mirror changes a standby's rows.
-    is_standby: bool,
+    pub(super) is_standby: bool,
     kind: std::marker::PhantomData<R>,
 }
 
@@ -194,6 +196,23 @@ impl<R: Row> Table<R> {
             .collect())
     }
 
+    /// Whether the caller has the verb `grant` at the row's path, or at the one that it is moving to. This reads no file, so
+    /// nothing but the row itself can hold a revocation up.
+    pub async fn is_managed_by(
+        &self,
+        authorizer: &Authorizer,
+        context: &RequestContext,
+        row: &R,
+    ) -> Result<bool, Error> {
+        let destination = row.pending().and_then(PendingMove::destination);
+        for path in [Some(row.path()), destination].into_iter().flatten() {
+            if authorizer.has(context, &self.bucket, path, Verb::Grant).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Whether a listing by path shows the row at `key`. A row that moves has several pointers, and only one counts.
     pub(super) fn is_listed(&self, row: &R, key: &str, prefix: &str) -> bool {
         let pointer = index::path_pointer::<R>(self.bucket.as_str(), row.path(), row.id());
@@ -208,11 +227,16 @@ impl<R: Row> Table<R> {
 
     /// Answers whether the register must be read again.
     async fn settle(&self, read: &Read<R>) -> Result<bool, Error> {
-        let Some(row) = read.row.as_ref().filter(|_| !self.is_standby) else { return Ok(false) };
+        let Some(row) = &read.row else { return Ok(false) };
         match Settled::of(self, row).await? {
             Settled::Unchanged => Ok(false),
             Settled::Changed(row) => self.replace(read, &row).await.map(|_| true),
-            Settled::Ended => self.end(row).await.map(|()| true),
+            Settled::Ended => {
+                self.end(row).await?;
+                let subject = format!("{}: {}/{}", row.id(), self.bucket, row.path());
+                tracing::info!(target: crate::AUDIT, kind = R::NOUN, subject, "ended, since it cannot follow its renamed files");
+                Ok(true)
+            }
         }
     }
 

@@ -155,13 +155,13 @@ impl<'a> Grants<'a> {
 
     pub async fn revoke(&self, request: v1::RevokeGrantRequest) -> Result<v1::RevokeGrantResponse, Error> {
         self.check_manager()?;
-        let Some(stored) = self.store.get(&request.id).await?.row else {
+        let Some(stored) = self.store.read(&request.id).await?.row else {
             return Ok(v1::RevokeGrantResponse::default());
         };
 
         if !self.is_named(&stored)
             && !self.is_creator(&stored)
-            && !self.authorizer.has(self.context, &self.store.bucket, &stored.shown.path, Verb::Grant).await?
+            && !self.store.is_managed_by(self.authorizer, self.context, &stored).await?
         {
             return Err(self.forbid(
                 "only its creator, its named recipient or a holder of the verb grant may revoke a grant",

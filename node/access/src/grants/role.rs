@@ -73,9 +73,10 @@ impl Grants<'_> {
             return Err(self.forbid("the grant's creator and the caller both need an editor's verbs, from rules without owner = true"));
         };
         if let Some(pending) = &mut stored.pending
-            && remade_at(pending.to()).is_none()
+            && let Some(path) = pending.destination()
         {
-            pending.forbid();
+            let refusal = "the grant is moving to a folder where it cannot be an editor's";
+            pending.set_rules(&remade_at(path).ok_or_else(|| self.forbid(refusal))?);
         }
         stored.rights.set_rules(remade.rules);
         Ok(())

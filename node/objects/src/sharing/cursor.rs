@@ -29,6 +29,9 @@ pub(super) struct Cursor {
     /// A quota has no space for several files that exist under both names at once.
     #[prost(bool, tag = "7")]
     pub(super) moves_singly: bool,
+    /// The files that were still in the old folder after the moves.
+    #[prost(uint64, tag = "8")]
+    pub(super) remaining: u64,
 }
 
 /// The phases of a rename, in order.

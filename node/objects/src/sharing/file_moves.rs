@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::try_join;
+use futures_util::future::{try_join, try_join_all};
 use holdfast_core::access::Verb;
 use holdfast_core::access::relocation::{File, Files, WITNESSES_MAX};
 use holdfast_core::condition::Condition;
@@ -13,7 +13,7 @@ use holdfast_proto::v1;
 use node_access::authorizer::{AllowedWrite, Intent};
 use node_access::context::RequestContext;
 use node_access::delegations::list_files;
-use node_backend::request::invalid;
+use node_backend::request::{invalid, object_of};
 
 use super::cursor::{Cursor, Demand};
 use crate::permits::Permits;
@@ -38,12 +38,12 @@ pub(super) struct Pair {
 pub(super) struct Obstacle {
     /// The file that is the cause, if one is.
     pub(super) key: Option<String>,
-    pub(super) error: Error,
+    pub(super) error: Box<Error>,
 }
 
 impl From<Error> for Obstacle {
     fn from(error: Error) -> Self {
-        Self { key: None, error }
+        Self { key: None, error: error.into() }
     }
 }
 
@@ -52,7 +52,7 @@ impl FileMoves<'_> {
     pub(super) async fn next(&self, after: &mut Option<String>, limit: usize) -> Result<Vec<Pair>, Error> {
         let (source, target) = try_join(
             self.list(self.from, after.as_deref(), limit),
-            self.list(self.to, after.as_deref(), limit.max(WITNESSES_MAX)),
+            self.list(self.to, after.as_deref(), limit),
         )
         .await?;
         let last = source.listed.last().map(|file| file.name.clone());
@@ -64,6 +64,28 @@ impl FileMoves<'_> {
         let passed =
             source.listed.into_iter().take_while(|file| after.as_ref().is_none_or(|end| file.name <= *end));
         Ok(passed.map(|source| Pair { target: targets.remove(&source.name), source }).collect())
+    }
+
+    /// As [`Self::next`], for a few files. It reads each new key, since a listing would pass the same tombstones in every step.
+    pub(super) async fn next_few(
+        &self,
+        after: &mut Option<String>,
+        limit: usize,
+    ) -> Result<Vec<Pair>, Error> {
+        let files = self.list(self.from, after.as_deref(), limit).await?;
+        *after = files.listed.last().filter(|_| files.has_more).map(|file| file.name.clone());
+        try_join_all(files.listed.into_iter().map(|source| self.pair_of(source))).await
+    }
+
+    async fn pair_of(&self, source: File) -> Result<Pair, Error> {
+        let name = ObjectName::new(self.bucket.as_str(), &[self.to, &source.name].concat())?;
+        let record = match self.permits.authorizer.backend.head(name, self.context.deadline).await {
+            Err(error) if error.code == Code::NotFound => return Ok(Pair { source, target: None }),
+            record => record?,
+        };
+        let target =
+            File { name: source.name.clone(), version: record.version, object: object_of(&record)?.clone() };
+        Ok(Pair { source, target: Some(target) })
     }
 
     pub(super) async fn list(&self, prefix: &str, after: Option<&str>, limit: usize) -> Result<Files, Error> {
@@ -91,7 +113,7 @@ impl FileMoves<'_> {
                 Code::ConditionFailed(Some(target.version)),
                 "the new folder has another file of this name",
             );
-            return Err(Obstacle { key: Some(planned.to), error });
+            return Err(Obstacle { key: Some(planned.to), error: error.into() });
         }
         // The copy is written again. If the source were only deleted, two opposite renames could delete both.
         planned.from_version = source.version.to_text();
@@ -108,7 +130,7 @@ impl FileMoves<'_> {
             let allowed = self
                 .check_rights(pair, &planned)
                 .await
-                .map_err(|error| Obstacle { key: Some(planned.from.clone()), error })?;
+                .map_err(|error| Obstacle { key: Some(planned.from.clone()), error: error.into() })?;
             let keeps_versions = allowed.settings.policy(self.bucket.as_str()).undo.has_versions();
             let mut quotas =
                 Vec::from_iter(allowed.quotas.into_iter().flatten().map(|(limit, length)| (length, limit)));

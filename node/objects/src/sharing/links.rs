@@ -93,9 +93,6 @@ impl Shares {
         if parse_view("", &request.image)?.image.is_empty() {
             return Err(invalid("a resized folder link needs image options, such as width=1600"));
         }
-        if !self.authorizer.is_enforced {
-            return Err(invalid("a folder link with image options needs a cluster that enforces access"));
-        }
         self.make_folder(context, request.folder.unwrap_or_default(), request.image).await
     }
 
@@ -137,6 +134,9 @@ impl Shares {
         let (folder, lists) = (folder.is_some(), folder == Some(true));
         let verbs = Vec::from_iter([Verb::Share, Verb::Read].into_iter().chain(lists.then_some(Verb::List)));
         let delegated = delegate(authorizer, context, &name.bucket, &key, &verbs).await?;
+        if folder && !view.image.is_empty() && !authorizer.is_enforced {
+            return Err(invalid("a folder link with image options needs a cluster that enforces access"));
+        }
         let request_id =
             OpId::from_slice(&request_id).map_err(|_| invalid("request_id must have 16 bytes"))?;
         if expires_in_s > LIFETIME_S_MAX {
@@ -294,11 +294,11 @@ impl Shares {
         let visible = self.visible_to(context, &bucket).await?;
         self.authorizer.check_sharing(principal, &bucket).await?;
         let table = self.table(context, &bucket).await?;
-        let Some(link) = table.get(&id).await?.row else {
+        let Some(link) = table.read(&id).await?.row else {
             return Ok(v1::RevokeShareResponse { revoked: false });
         };
         let is_own = visible.iter().any(|start| id.starts_with(start));
-        if !is_own && !self.authorizer.has(context, &bucket, &link.shown.key, Verb::Grant).await? {
+        if !is_own && !table.is_managed_by(&self.authorizer, context, &link).await? {
             let refusal = Error::new(
                 Code::Forbidden,
                 "only its creator, an admin key or a holder of the verb grant may revoke a share link",

@@ -19,7 +19,7 @@ const CHECKED_FILES: Limit = Limit::new("files in a check of a rename", 500, 1);
 const MOVED_FILES: Limit = Limit::new("files in a step of a rename", WITNESSES_MAX, 1);
 const EXPOSES: Error = Error::new(
     Code::ConditionFailed(None),
-    "a grant or share link of the old folder would open this file of the new one: revoke it, or choose an empty folder",
+    "a grant or share link of the old folder could open files that the new one has already, such as this: revoke it, or choose an empty folder",
 );
 
 /// One request of a rename.
@@ -80,13 +80,13 @@ impl<'a> Rename<'a> {
                 if !error.code.retryable() && error.code != Code::Unauthenticated =>
             {
                 self.response = v1::RenameFolderResponse {
-                    refusal: Some((&error).into()),
+                    refusal: Some((&*error).into()),
                     refused_key: key,
                     ..Default::default()
                 };
                 Ok(0)
             }
-            stepped => stepped.map_err(|obstacle| obstacle.error),
+            stepped => stepped.map_err(|obstacle| *obstacle.error),
         }
     }
 
@@ -97,6 +97,7 @@ impl<'a> Rename<'a> {
         if !matches!(self.cursor.phase(), Phase::CheckFiles | Phase::CheckSharing) {
             self.response.total = Some(self.cursor.total);
         }
+        self.response.remaining = self.cursor.remaining;
         if self.cursor.phase() != Phase::Done {
             self.response.cursor = self.cursor.text();
         }
@@ -115,8 +116,13 @@ impl<'a> Rename<'a> {
 
     async fn hand_out_moves(&mut self) -> Result<(), Obstacle> {
         let limit = if self.cursor.moves_singly { 1 } else { MOVED_FILES.get() };
-        for pair in self.files.next(&mut self.cursor.after, limit).await? {
-            self.response.moves.push(self.files.move_of(&pair)?);
+        for pair in self.files.next_few(&mut self.cursor.after, limit).await? {
+            let planned = self.files.move_of(&pair).map_err(|mut obstacle| {
+                obstacle.error.message +=
+                    ", since the rename began: move it away, and repeat the rename to finish it";
+                obstacle
+            });
+            self.response.moves.push(planned?);
         }
         if self.cursor.after.is_none() {
             self.cursor.set_phase(Phase::Finish);
@@ -127,9 +133,9 @@ impl<'a> Rename<'a> {
     async fn visit_sharing(&mut self, step: Step<'_>, next: Phase) -> Result<usize, Obstacle> {
         let FileMoves { permits, context, bucket, from, .. } = &self.files;
         let phase = self.cursor.phase();
-        if phase == Phase::Finish {
+        if phase == Phase::Finish && self.cursor.sharing.is_none() {
             // Before the page: after that the caller's own grant may have ended, and a retry would be refused.
-            self.response.remaining = self.files.list(from, None, LIST_LIMIT_MAX).await?.listed.len() as u64;
+            self.cursor.remaining = self.files.list(from, None, LIST_LIMIT_MAX).await?.listed.len() as u64;
         }
         let authorizer = &permits.authorizer;
         let settings = authorizer.settings_for(&context.principal, bucket).await?;
@@ -137,7 +143,7 @@ impl<'a> Rename<'a> {
         let folder = FolderSharing { authorizer, context, settings, bucket, prefix: from, dry_run };
         let report = folder.page(step, self.cursor.sharing.take()).await?;
         if report.exposed.is_some() {
-            return Err(Obstacle { key: report.exposed, error: EXPOSES });
+            return Err(Obstacle { key: report.exposed, error: EXPOSES.into() });
         }
         // The announcement repeats what the check has found.
         self.response.ended = (next != Phase::Announce).then_some(report.ended);
