@@ -93,8 +93,10 @@ impl Client {
         let options =
             ListOptions { prefix: prefix.to_owned(), page_size: PAGE_SIZE, ..ListOptions::default() };
         let (mut lister, mut deleted) = (self.list(bucket, options)?, 0);
+        // Listed first: for an empty folder, the grant that this client uses ends at once.
+        let mut next = lister.next_page().await?;
         let unshared = self.unshare(bucket, prefix, Default::default()).await?;
-        while let Some(page) = lister.next_page().await? {
+        while let Some(page) = next {
             let deletes =
                 page.objects.iter().map(|info| self.delete(bucket, &info.key, DeleteOptions::default()));
             let mut results = join_all(deletes).await;
@@ -105,9 +107,11 @@ impl Client {
             for result in results {
                 deleted += u64::from(result?.found);
             }
+            next = lister.next_page().await?;
         }
-        if unshared.kept > 0 {
-            self.unshare(bucket, prefix, Default::default()).await?;
+        if unshared.kept > 0 && self.unshare(bucket, prefix, Default::default()).await?.kept > 0 {
+            let message = "the prefix got new files meanwhile, and is still shared: repeat the call";
+            return Err(holdfast_core::error::Error::new(Code::Unavailable, message).into());
         }
         Ok(deleted)
     }

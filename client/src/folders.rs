@@ -1,5 +1,8 @@
 //! Renames folders, and ends their sharing. The nodes decide each step, and this file performs it.
 
+use std::pin::pin;
+
+use futures_util::TryStreamExt as _;
 use futures_util::future::join_all;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error as CoreError};
@@ -9,7 +12,7 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::folders_client::FoldersClient;
 
 use crate::keyless::call;
-use crate::{Client, CopyOptions, Error, Grant, ShareLink};
+use crate::{Client, CopyOptions, Error, Grant, ListOptions, ShareLink};
 
 /// Delays hedging: of two requests that end one grant, only the first reports it.
 const STEP_WORK_MS: u64 = 4_000;
@@ -103,7 +106,7 @@ impl Client {
                     if *error.code() == Code::Invalid
                         && self.learn_topology(self.timeout_or(None)).await? < FeatureLevel::MERGE =>
                 {
-                    self.revoke_listed(&request, &mut done.ended).await?;
+                    self.revoke_listed(&request, &mut done).await?;
                     return Ok(done);
                 }
                 step => step?,
@@ -186,23 +189,27 @@ impl Client {
         Ok(())
     }
 
-    /// Nodes up to 0.3.0 lack the call, so the client revokes what it may list.
-    async fn revoke_listed(
-        &self,
-        request: &v1::UnshareRequest,
-        ended: &mut EndedSharing,
-    ) -> Result<(), Error> {
+    /// Nodes up to 0.3.0 lack the call, so the client revokes what it may list. Only an empty prefix proves its right to delete.
+    async fn revoke_listed(&self, request: &v1::UnshareRequest, done: &mut Unshared) -> Result<(), Error> {
         let v1::UnshareRequest { bucket, prefix, dry_run, .. } = request;
         let links = match if_listable(self.all_shares(bucket, prefix).await)? {
             None => if_listable(self.shares(bucket, prefix).await)?,
             all => all,
         };
-        for link in links.unwrap_or_default() {
+        let links = links.unwrap_or_default();
+        let grants = if_listable(self.grants(bucket, prefix).await)?.unwrap_or_default();
+        let first = ListOptions { prefix: prefix.clone(), page_size: 1, ..ListOptions::default() };
+        if !dry_run && pin!(self.list(bucket, first)?.entries()).try_next().await?.is_some() {
+            done.kept = (links.len() + grants.len()) as u64;
+            return Ok(());
+        }
+        let ended = &mut done.ended;
+        for link in links {
             if *dry_run || self.revoke_share(bucket, &link.id).await? {
                 ended.links.push(link);
             }
         }
-        for grant in if_listable(self.grants(bucket, prefix).await)?.unwrap_or_default() {
+        for grant in grants {
             if *dry_run || self.revoke_grant(bucket, &grant.id).await? {
                 ended.grants.push(grant);
             }

@@ -26,8 +26,8 @@ export async function deletePrefix(call: FolderCall, prefix: string, options: De
     return 0;
   }
   const deleted = await deleteObjects(call, prefix, options);
-  if (kept > 0) {
-    await unshare(call, prefix);
+  if (kept > 0 && (await unshare(call, prefix)).kept > 0) {
+    throw errorOf({ code: "unavailable", message: "the prefix got new files meanwhile, and is still shared: repeat the call" });
   }
   return deleted;
 }

@@ -89,8 +89,9 @@ export async function renameStep(call: FolderCall, { from, to, dryRun, cursor }:
   };
 }
 
-/** For nodes up to 0.3.0: revokes the grants and links that the caller may list. */
-async function unshareOnOldNodes({ store: { grants, shares }, limits }: FolderCall, prefix: string, dryRun: boolean): Promise<Unshared> {
+/** For nodes up to 0.3.0: revokes the grants and links that the caller may list. Only an empty prefix proves its right to delete. */
+async function unshareOnOldNodes({ store, limits }: FolderCall, prefix: string, dryRun: boolean): Promise<Unshared> {
+  const { grants, shares } = store;
   const step = () => remaining(renewed(limits));
   // `invalid` comes from a cluster that is open, or too old for sharing.
   const noSharing: ErrorCode[] = limits.caller?.user === ANONYMOUS ? ["forbidden", "invalid", "unauthenticated"] : ["forbidden", "invalid"];
@@ -98,6 +99,9 @@ async function unshareOnOldNodes({ store: { grants, shares }, limits }: FolderCa
   const endedGrants = await grants.list(prefix, step()).catch(unlisted) ?? [];
   const endedLinks = await shares.listAll(prefix, step()).catch(unlisted) ?? await shares.list(prefix, step()).catch(unlisted) ?? [];
   if (!dryRun) {
+    for await (const _ of store.list(prefix, { ...step(), pageSize: 1 })) {
+      return { endedGrants: [], endedLinks: [], endedHidden: 0, kept: endedGrants.length + endedLinks.length };
+    }
     for (const { id } of endedLinks) await shares.revoke(id, step());
     for (const { id } of endedGrants) await grants.revoke(id, step());
   }

@@ -1,7 +1,9 @@
 //! `node rm`.
 
+use std::pin::pin;
+
 use clap::Args;
-use futures_util::TryStreamExt as _;
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use holdfast::{Client, Condition, DeleteOptions, ListOptions, OpId, UnshareOptions, Version};
 use serde_json::json;
 
@@ -79,6 +81,9 @@ impl Rm {
         let options = ListOptions { prefix: scope.prefix.clone(), ..ListOptions::default() };
         let entries = client.list(scope.bucket.as_str(), options)?.entries().map_err(Failure::from);
         let scope = &scope;
+        // Listed first: for an empty folder, the grant that the token names ends at once.
+        let mut entries = pin!(entries.peekable());
+        entries.as_mut().peek().await;
         let kept = self.unshare(client, scope).await?;
         let removed = entries.map_ok(|entry| async move {
             let target = scope.target(entry.name())?;
