@@ -6,6 +6,7 @@ use futures_util::future::{BoxFuture, ready};
 use holdfast_core::access::Recipient;
 use holdfast_proto::v1;
 
+use super::delegations::Stored;
 use super::model::{Model, Name, Refusal};
 use super::rights::{Link, Role, USERS, Who};
 use super::settings::{Hours, Rule};
@@ -19,7 +20,7 @@ pub(super) struct Loan {
     pub(super) link: Link,
     issuer: &'static str,
     to: Option<Recipient>,
-    is_revoked: bool,
+    pub(super) is_revoked: bool,
 }
 
 impl Loan {
@@ -87,6 +88,18 @@ macro_rules! ask_grants {
 }
 
 pub(super) async fn grant(turn: &mut Turn<'_>) -> Checked {
+    if make(turn).await? { use_grant(turn).await } else { Ok(()) }
+}
+
+fn verbs_of(edits: bool, is_file: bool) -> Vec<&'static str> {
+    let mut verbs =
+        ["grant", "read", "list", "create", "replace", "delete"][..if edits { 6 } else { 3 }].to_vec();
+    verbs.retain(|it| !is_file || *it != "list");
+    verbs
+}
+
+/// Answers whether a grant was made.
+pub(super) async fn make(turn: &mut Turn<'_>) -> Result<bool, String> {
     let (random, who) = (&mut turn.random, turn.who);
     let (is_file, edits, lasts, (_, subject, group)) =
         (random.one_in(3), random.one_in(2), Hours::draw(random), USERS[random.pick(&[0, 1, 1])]);
@@ -98,14 +111,9 @@ pub(super) async fn grant(turn: &mut Turn<'_>) -> Checked {
     };
     let (path, model) = (if is_file { turn.name } else { turn.name.parent() }, &turn.audit.model);
     let pin = model.stack(path).object().filter(|_| !edits && !random.one_in(3));
-    let mut verbs =
-        ["grant", "read", "list", "create", "replace", "delete"][..if edits { 6 } else { 3 }].to_vec();
-    verbs.retain(|verb| !is_file || *verb != "list");
+    let verbs = verbs_of(edits, is_file);
     let loan = links::delegate(turn, path, &verbs, lasts).and_then(|mut link| {
         link.hash = pin.map(|item| item.shown.hash.clone());
-        if let Role::Key(at) = who.role {
-            link.end_hour = link.end_hour.min(model.keys[at].end_hour.unwrap_or(u64::MAX));
-        }
         let issuer = if let Role::User(at) = who.role { USERS[at].0 } else { "default" };
         let loan = Loan { id: String::new(), path, link, issuer, to: to.clone(), is_revoked: false };
         Refusal::Invalid.unless(
@@ -129,7 +137,7 @@ pub(super) async fn grant(turn: &mut Turn<'_>) -> Checked {
         .create(v1::CreateGrantRequest { request_id: s.request_id(), ..request })
         .await);
     turn.expect(&request, loan.as_ref().map(drop).map_err(|refusal| *refusal), real.clone().map(drop))?;
-    let (Ok(mut loan), Ok(made)) = (loan, real) else { return Ok(()) };
+    let (Ok(mut loan), Ok(made)) = (loan, real) else { return Ok(false) };
     (loan.id, loan.link.token, loan.is_revoked) = (made.id.clone(), made.invitation, turn.random.one_in(10));
     if loan.is_revoked {
         let (late, request_id, id) = (request, turn.op.to_bytes(), made.id);
@@ -146,7 +154,55 @@ pub(super) async fn grant(turn: &mut Turn<'_>) -> Checked {
     if is_open {
         accept(turn).await?;
     }
+    Ok(true)
+}
+
+/// Now and then the opposite change follows, and then a late copy of the first request.
+pub(super) async fn set_role(turn: &mut Turn<'_>) -> Checked {
+    let Some(at) = some_loan(turn, |_| true) else { return Ok(()) };
+    watches::drop_lent(turn.audit).await?;
+    let edits = turn.random.one_in(2);
+    if let Some(late) = change_role(turn, at, edits).await?
+        && turn.random.one_in(2)
+    {
+        change_role(turn, at, !edits).await?;
+        let real = ask_grants!(turn, Step, late, |s, grants| grants.set_role(late).await);
+        let is_editor = turn.audit.model.loans[at].link.verbs.contains(&"create");
+        turn.expect("a late copy", Ok(is_editor), real.map(|grant| grant.role == "editor"))?;
+    }
     use_grant(turn).await
+}
+
+/// Answers the request, if it succeeded.
+async fn change_role(
+    turn: &mut Turn<'_>,
+    at: usize,
+    edits: bool,
+) -> Result<Option<v1::SetGrantRoleRequest>, String> {
+    let request_id = turn.fresh_op(Default::default()).to_bytes().to_vec().into();
+    let who = turn.who;
+    let model = &turn.audit.model;
+    let loan = &model.loans[at];
+    let verbs = verbs_of(edits, !loan.path.1.ends_with('/'));
+    let rights = model.rights(who, loan.path);
+    let holds_grant = rights.to_all("grant").is_ok();
+    let rules = if edits {
+        Stored::Loan(at)
+            .remade(model, who, loan.path, &verbs, None)
+            .filter(|_| holds_grant && loan.link.hash.is_none())
+    } else {
+        (holds_grant || loan.link.maker == who.role).then(|| loan.link.rules.clone())
+    };
+    let rules = rules.filter(|_| loan.is_live(model) && rights.admitted().is_ok());
+    let role = if edits { "editor" } else { "viewer" }.into();
+    let request =
+        v1::SetGrantRoleRequest { request_id, bucket: loan.path.0.into(), id: loan.id.clone(), role };
+    let real = ask_grants!(turn, Write, request, |s, grants| grants.set_role(request).await);
+    turn.expect(&request, Refusal::Any.unless(rules.is_some()), real.map(drop))?;
+    let Some(rules) = rules else { return Ok(None) };
+    turn.audit.model.loans[at].link.rules = rules;
+    turn.audit.model.loans[at].link.verbs = verbs;
+    Ok(Some(request))
 }
 
 /// Mostly a recent one.
@@ -246,6 +302,7 @@ pub(super) async fn revoke_grant(turn: &mut Turn<'_>) -> Checked {
 /// Any call of a user, mostly by the recipient and within the path.
 pub(super) fn use_grant<'a>(turn: &'a mut Turn<'_>) -> BoxFuture<'a, Checked> {
     const USUAL: [&str; 9] = ["get", "get", "put", "list", "sign", "signer", "watch", "copy", "delete"];
+    const ON_FOLDERS: [&str; 2] = ["delete_folder", "rename_folder"];
     let hour = if turn.random.one_in(4) { 0 } else { turn.audit.model.hour };
     let Some(at) = some_loan(turn, |loan| hour < loan.link.end_hour) else { return Box::pin(ready(Ok(()))) };
     let (model, random, loan) = (&turn.audit.model, &mut turn.random, &turn.audit.model.loans[at]);
@@ -255,8 +312,13 @@ pub(super) fn use_grant<'a>(turn: &'a mut Turn<'_>) -> BoxFuture<'a, Checked> {
         (Role::User(recipient.unwrap_or(random.index(USERS.len()))), Some(at));
     turn.name = loan.path.some_key(random);
     let call = if random.one_in(2) { random.pick(&USUAL) } else { random.pick(CALLS).0 };
+    let call = if random.fork("folder").one_in(12) { random.pick(&ON_FOLDERS) } else { call };
+    // After a lost answer, the retry of a call that has ended its own grant is refused.
+    let may_end_it = ON_FOLDERS.contains(&call) && !turn.audit.is_calm;
     match CALLS.iter().find(|(name, ..)| {
-        *name == call && !["follow", "next_hour", "use_grant", "configure", "revoke_key"].contains(name)
+        *name == call
+            && !["follow", "next_hour", "use_grant", "configure", "revoke_key", "set_role"].contains(name)
+            && !may_end_it
     }) {
         Some((.., generator)) => generator(turn),
         None => Box::pin(ready(Ok(()))),
@@ -266,7 +328,8 @@ pub(super) fn use_grant<'a>(turn: &'a mut Turn<'_>) -> BoxFuture<'a, Checked> {
 /// Two hours after its end, nothing of a grant's three registers is left. The lists show that nothing else has gone.
 pub(super) async fn sweep(turn: &mut Turn<'_>) -> Checked {
     let model = &turn.audit.model;
-    let most = 3 * model.loans.iter().filter(|loan| loan.link.end_hour + 2 > model.hour).count();
+    let most =
+        model.moved_loans + 3 * model.loans.iter().filter(|loan| loan.link.end_hour + 2 > model.hour).count();
     turn.who = Who::ADMIN;
     let real = ask!(turn, Step, [], |s| s.api.shares().sweep_grants().await);
     turn.expect("sweep", Ok(most), real.map(|kept| kept.max(most)))

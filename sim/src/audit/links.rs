@@ -6,9 +6,10 @@ use holdfast_core::access::View;
 use holdfast_core::error::Error;
 use holdfast_proto::v1;
 
+use super::delegations::Stored;
 use super::model::{Name, Refusal};
 use super::rights::{Link, Role};
-use super::settings::{BOUND, Hours};
+use super::settings::{BOUND, Hours, WIDTHS};
 use super::turn::Turn;
 use super::{Checked, PREFIXES, reads, writes};
 
@@ -31,6 +32,8 @@ pub(super) fn delegate(
         .allow
         .iter()
         .filter_map(|rule| Some((rule.audience.clone(), rights.covered_by(&rule.audience)?)));
+    let key_end_hour = if let Role::Key(at) = maker { model.keys[at].end_hour } else { None };
+    let hours = if through.is_some() { 1 } else { lasts.0 };
     Ok(Link {
         token: String::new(),
         name: turn.name,
@@ -39,9 +42,10 @@ pub(super) fn delegate(
         owner: model.owner(maker).filter(|_| has_owner),
         rules: verbs.iter().any(|verb| !rights.is_in_scope(verb)).then(|| rules.collect()),
         max_size: None,
-        end_hour: model.hour + lasts.0,
+        end_hour: (model.hour + hours).min(key_end_hour.unwrap_or(u64::MAX)),
         version: None,
         hash: None,
+        width: None,
         share_id: None,
         through,
     })
@@ -98,7 +102,7 @@ pub(super) async fn signer(turn: &mut Turn<'_>) -> Checked {
         bucket: name.0.into(),
         prefix: prefix.into(),
         expires_in_s: lasts.seconds(),
-        window_s: 60,
+        window_s: 5,
     };
     let real = ask!(turn, Read, [request], |s| s.api.create_signer(&s.context, request).await);
     let view = View { version, ..View::default() };
@@ -135,6 +139,7 @@ pub(super) async fn share(turn: &mut Turn<'_>) -> Checked {
 
 pub(super) async fn share_folder(turn: &mut Turn<'_>) -> Checked {
     let (name, lasts, list) = (turn.name.parent(), Hours::draw(&mut turn.random), turn.random.one_in(2));
+    let width = turn.random.fork("width").one_in(4).then_some(WIDTHS[0]);
     let verbs = &["share", "read", "list"][..2 + usize::from(list)];
     let link = verbs
         .iter()
@@ -148,10 +153,13 @@ pub(super) async fn share_folder(turn: &mut Turn<'_>) -> Checked {
             expires_in_s: lasts.seconds(),
             list,
         };
-        s.api.shares().create_folder(&s.context, request).await
+        let Some(width) = width else { return s.api.shares().create_folder(&s.context, request).await };
+        let request =
+            v1::CreateResizedFolderShareRequest { folder: Some(request), image: format!("width={width}") };
+        s.api.shares().create_resized_folder(&s.context, request).await
     });
     let share_id = real.as_ref().ok().map(|share| share.id.clone());
-    keep(turn, link.map(|link| Link { name, share_id, ..link }), real.map(|share| share.token))
+    keep(turn, link.map(|link| Link { name, share_id, width, ..link }), real.map(|share| share.token))
 }
 
 pub(super) async fn list_shares(turn: &mut Turn<'_>) -> Checked {
@@ -198,12 +206,40 @@ pub(super) async fn revoke_share(turn: &mut Turn<'_>) -> Checked {
     let may = link.maker == who.role || link.end_hour == 0 || rights.to_all("grant").is_ok();
     let expected = Refusal::Denied
         .unless(may && rights.admitted().is_ok() && who.role != Role::Anonymous && !rights.is_backup());
-    let link = &mut model.links[at];
+    let bucket = link.name.0;
+    let restores =
+        who.role == Role::Admin && link.end_hour > model.hour && turn.random.fork("restore").one_in(2);
+    let backup = if restores { export(turn, bucket).await? } else { Vec::new() };
+    let link = &mut turn.audit.model.links[at];
+    let end_hour = link.end_hour;
     let expected = expected.map(|()| link.end_hour = 0);
     let request =
         v1::RevokeShareRequest { bucket: link.name.0.into(), id: link.share_id.clone().unwrap_or_default() };
     let real = ask!(turn, Read, [request], |s| s.api.shares().revoke(&s.context, request).await);
-    turn.expect(request, expected, real.map(drop))
+    turn.expect(request, expected, real.map(drop))?;
+    if !restores {
+        return Ok(());
+    }
+    let request = v1::ImportSharesRequest { bucket: bucket.into(), records: backup, ..Default::default() };
+    let real = ask!(turn, Step, [request], |s| s.api.shares().import(&s.context, request).await);
+    turn.expect("restore", Ok(()), real.map(drop))?;
+    let link = &mut turn.audit.model.links[at];
+    link.end_hour = end_hour;
+    let name = link.name.some_key(&mut turn.random);
+    super::delegations::verify(turn, &[Stored::Link(at)], &[name]).await
+}
+
+async fn export(turn: &mut Turn<'_>, bucket: &str) -> Result<Vec<bytes::Bytes>, String> {
+    let mut records = Vec::new();
+    let mut next = Some(String::new());
+    while let Some(page_token) = next {
+        let request = v1::ListSharesRequest { bucket: bucket.into(), page_token, ..Default::default() };
+        let page = ask!(turn, Read, [request], |s| s.api.shares().export(&s.context, request).await);
+        let page = page.map_err(|error| error.to_string())?;
+        records.extend(page.records);
+        next = Some(page.next_page_token).filter(|token| !token.is_empty());
+    }
+    Ok(records)
 }
 
 /// Mostly for what the link is meant.

@@ -18,6 +18,8 @@ macro_rules! ask {
 }
 
 mod admin;
+mod delegations;
+mod folders;
 mod grants;
 mod links;
 mod listings;
@@ -70,6 +72,7 @@ calls! {
     links::sign 2, links::signer 1, links::share 2, links::list_shares 1, links::revoke_share 1, links::follow 6,
     watches::watch 2, sessions::session 3, listings::find 2, links::share_folder 1,
     grants::grant 5, grants::accept 2, grants::list_grants 2, grants::revoke_grant 1, grants::use_grant 10,
+    grants::set_role 2, folders::delete_folder 2, folders::rename_folder 6,
     admin::configure 4, admin::revoke_key 1, admin::next_hour 2,
 }
 

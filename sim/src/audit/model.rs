@@ -56,6 +56,8 @@ pub(super) struct Model {
     pub(super) keys: Vec<Key>,
     pub(super) links: Vec<Link>,
     pub(super) loans: Vec<Loan>,
+    /// How often a rename has given a loan another pointer.
+    pub(super) moved_loans: usize,
     pub(super) sessions: Vec<super::sessions::Kept>,
     /// The keys that the step may have changed.
     pub(super) touched: BTreeSet<Name>,
@@ -89,9 +91,18 @@ impl Name {
     /// Mostly a key that it spans.
     pub(super) fn some_key(self, random: &mut Random) -> Self {
         let is_any = random.one_in(6);
-        random.pick(&Vec::from_iter(
-            KEYS.map(|key| Self(self.0, key)).into_iter().filter(|key| is_any || self.spans(*key)),
-        ))
+        let mut keys = Vec::from(KEYS.map(|key| Self(self.0, key)));
+        keys.retain(|key| is_any || self.spans(*key));
+        if keys.is_empty() {
+            // A rename has made this path.
+            keys.extend(["a", "b", "c"].map(|name| self.join(if self.1.ends_with('/') { name } else { "" })));
+        }
+        random.pick(&keys)
+    }
+
+    /// The name with `rest` appended. A run makes few, so they are leaked.
+    pub(super) fn join(self, rest: &str) -> Self {
+        Self(self.0, [self.1, rest].concat().leak())
     }
 
     pub(super) fn bucket(self) -> BucketName {

@@ -24,7 +24,10 @@ const LAG_MAX: Duration = Duration::from_millis(500);
 fn read(model: &Model, who: Who, name: Name, width: Option<u32>) -> Result<Item, Refusal> {
     let (rights, settings, object) =
         (model.rights(who, name), model.settings(name.0), model.stack(name).object());
-    let is_listed = width.is_none_or(|width| settings.image_sizes.contains(&width));
+    let is_listed = match rights.link().and_then(|link| link.width) {
+        None => width.is_none_or(|width| settings.image_sizes.contains(&width)),
+        only => width == only,
+    };
     rights.admitted()?;
     if settings.object_acls && is_listed && rights.link().is_none() {
         Refusal::NotFound.unless(object.is_some() || rights.to_all("list").is_err())?;

@@ -58,6 +58,8 @@ pub(super) struct Link {
     pub(super) end_hour: u64,
     pub(super) version: Option<Version>,
     pub(super) hash: Option<String>,
+    /// It reads only pictures of this width.
+    pub(super) width: Option<u32>,
     pub(super) share_id: Option<String>,
     pub(super) through: Option<usize>,
 }

@@ -11,7 +11,8 @@ use super::settings::{Settings, VERBS};
 use crate::random::Random;
 
 /// Each type with verbs, and how a generator comes to it.
-const APIS: [(&str, &[&str]); 6] = [
+const APIS: [(&str, &[&str]); 7] = [
+    ("Sharing", &["api", "delegations()"]),
     ("Grants", &["grants"]),
     ("ObjectApi", &["api"]),
     ("VersionApi", &["versions", "versions(&s.context)", "versions(&s.context.renewed())"]),

@@ -59,6 +59,13 @@ pub(super) async fn watch(turn: &mut Turn<'_>) -> Checked {
     turn.expect(scopes, Ok(()), real)
 }
 
+/// Ends the watches through grants. A change of their grant would end them too, and their clients would open others.
+pub(super) async fn drop_lent(audit: &mut Audit) -> Checked {
+    converge(audit).await?;
+    audit.watches.retain(|watch| watch.who.through.is_none());
+    Ok(())
+}
+
 fn apply(views: &mut [Option<View>], message: v1::WatchResponse) {
     let view = &mut views[message.scope as usize];
     if message.listing || message.error.is_some() {

@@ -3,6 +3,7 @@
 use holdfast_core::condition::Condition;
 use holdfast_core::error::Error;
 use holdfast_core::record::Record;
+use holdfast_core::term::Version;
 use holdfast_core::versions::Lock;
 use holdfast_proto::convert::condition_to_wire;
 use holdfast_proto::v1;
@@ -95,7 +96,7 @@ pub(super) async fn rename(turn: &mut Turn<'_>) -> Checked {
 }
 
 async fn transfer(turn: &mut Turn<'_>, moves: bool) -> Checked {
-    let (who, from) = (turn.who, turn.name);
+    let from = turn.name;
     let to = Name(
         BUCKETS[usize::from(turn.random.one_in(5))],
         KEYS[turn.random.index(turn.audit.keys + 1) % KEYS.len()],
@@ -107,42 +108,61 @@ async fn transfer(turn: &mut Turn<'_>, moves: bool) -> Checked {
         return Ok(());
     }
     turn.name = to;
-    let (condition, upload) = (turn.condition(), turn.random.bits());
-    let predict = |model: &mut Model| {
-        let rights = model.rights(who, from);
-        let grants = [rights.to("read")?, if moves { rights.to("delete")? } else { Default::default() }];
-        model.rights(who, to).to_any(&["create", "replace"])?;
-        let mut item = model.stack(from).object().ok_or(Refusal::NotFound)?.again();
-        grants.iter().try_for_each(|grant| grant.covers(&item.shown))?;
-        model.check_condition(from, version.map_or(Condition::Always, Condition::IfVersion))?;
-        item.shown.is_public &= moves && from.0 == to.0;
-        item.shown.tags.take_if(|_| !matches!(who.role, Role::User(_)) && !rights.is_in_scope("read"));
-        item.upload = upload;
-        if !moves {
-            item.shown.owner = model.owner(who.role);
-            return model.write((who, to), condition, item, Growth::Body);
-        }
-        model
-            .write((who, to), condition, item, Growth::Moved(from))
-            .inspect(|_| model.push(from, Item::default()))
-    };
-    turn.audit.model.touched.insert(from);
-    let expected = predict(&mut turn.audit.model);
-    let real = ask!(turn, Write, [], |s| {
-        let mut request = v1::CopyRequest {
-            bucket: to.0.into(),
-            key: to.1.into(),
-            op_id: s.request_id(),
-            ..Default::default()
+    Transfer { from, to, version, condition: turn.condition(), moves }.perform(turn).await
+}
+
+/// A copy or a rename of one object.
+pub(super) struct Transfer {
+    pub(super) from: Name,
+    pub(super) to: Name,
+    /// The version that the source must have.
+    pub(super) version: Option<Version>,
+    pub(super) condition: Condition,
+    pub(super) moves: bool,
+}
+
+impl Transfer {
+    pub(super) async fn perform(self, turn: &mut Turn<'_>) -> Checked {
+        let Self { from, to, version, condition, moves } = self;
+        let who = turn.who;
+        let upload = turn.random.bits();
+        turn.name = to;
+        let predict = |model: &mut Model| {
+            let rights = model.rights(who, from);
+            let grants = [rights.to("read")?, if moves { rights.to("delete")? } else { Default::default() }];
+            model.rights(who, to).to_any(&["create", "replace"])?;
+            let mut item = model.stack(from).object().ok_or(Refusal::NotFound)?.again();
+            grants.iter().try_for_each(|grant| grant.covers(&item.shown))?;
+            model.check_condition(from, version.map_or(Condition::Always, Condition::IfVersion))?;
+            item.shown.is_public &= moves && from.0 == to.0;
+            item.shown.tags.take_if(|_| !matches!(who.role, Role::User(_)) && !rights.is_in_scope("read"));
+            item.upload = upload;
+            if !moves {
+                item.shown.owner = model.owner(who.role);
+                return model.write((who, to), condition, item, Growth::Body);
+            }
+            model
+                .write((who, to), condition, item, Growth::Moved(from))
+                .inspect(|_| model.push(from, Item::default()))
         };
-        let source = request.from.insert(Default::default());
-        (source.bucket, source.key) = (from.0.into(), from.1.into());
-        request.from_version = version.map(|version| version.to_text()).unwrap_or_default();
-        request.condition = condition_to_wire(condition);
-        let copy = CopyObject::from_wire(&request, s.retry)?;
-        if moves { s.api.rename(&s.context, copy).await } else { s.api.copy(&s.context, copy).await }
-    });
-    written(turn, (from, version, condition), expected, real)
+        turn.audit.model.touched.insert(from);
+        let expected = predict(&mut turn.audit.model);
+        let real = ask!(turn, Write, [], |s| {
+            let mut request = v1::CopyRequest {
+                bucket: to.0.into(),
+                key: to.1.into(),
+                op_id: s.request_id(),
+                ..Default::default()
+            };
+            let source = request.from.insert(Default::default());
+            (source.bucket, source.key) = (from.0.into(), from.1.into());
+            request.from_version = version.map(|version| version.to_text()).unwrap_or_default();
+            request.condition = condition_to_wire(condition);
+            let copy = CopyObject::from_wire(&request, s.retry)?;
+            if moves { s.api.rename(&s.context, copy).await } else { s.api.copy(&s.context, copy).await }
+        });
+        written(turn, (from, version, condition), expected, real)
+    }
 }
 
 pub(super) async fn edit_head(turn: &mut Turn<'_>) -> Checked {
