@@ -23,6 +23,15 @@ export const scenarios = {
       ["text/plain", "text"],
     ];
     await load("hooks-page.mjs");
+    // As on a busy machine, the video's first draw paints nothing.
+    await page.evaluate(() => {
+      const { prototype } = OffscreenCanvasRenderingContext2D;
+      const { drawImage } = prototype;
+      prototype.drawImage = function (source, ...rest) {
+        if (source instanceof HTMLVideoElement) prototype.drawImage = drawImage;
+        else drawImage.call(this, source, ...rest);
+      };
+    });
     await page.evaluate((files) => Promise.all(files.map(async ([type, base64], at) => {
       const file = new Blob([Uint8Array.from(atob(base64), (character) => character.charCodeAt(0))], { type });
       await store.put(ann.folder + at, file, { metadata: await globalThis.describe(file) });

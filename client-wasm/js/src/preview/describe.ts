@@ -6,6 +6,9 @@ import { rgbaToThumbHash } from "thumbhash";
 const [SAMPLE_PIXELS_MIN, SAMPLE_PIXELS_MAX] = [8, 64];
 /** Browsers may never load a video in a hidden tab, and the upload is waiting. */
 const LOAD_TIMEOUT_MS = 5_000;
+/** On a busy machine a frame is drawable only some time after `seeked`. One that stays blank this long is transparent. */
+const FRAME_WAIT_MS = 1_000;
+const FRAME_POLL_MS = 20;
 
 /** Files take turns: one of 48 megapixels decodes to 192 MB, and users drop hundreds. */
 let last: Promise<unknown> = Promise.resolve();
@@ -41,10 +44,14 @@ async function fromElement(file: Blob): Promise<Record<string, string>> {
   try {
     await new Promise((resolve, reject) => {
       timer = setTimeout(reject, LOAD_TIMEOUT_MS);
-      // At `loadeddata` a frame may still be blank. After a seek it can be drawn.
+      // At `loadeddata` a frame may still be blank. A seek has it decoded.
       video?.addEventListener("loadedmetadata", () => Object.assign(video, { currentTime: 0.001 }));
       Object.assign(element, { onload: resolve, onseeked: resolve, onerror: reject, src: url });
     });
+    const deadline = performance.now() + FRAME_WAIT_MS;
+    while (video?.videoWidth && isBlank(video) && performance.now() < deadline) {
+      await new Promise((resolve) => setTimeout(resolve, FRAME_POLL_MS));
+    }
     return metadataOf(element, video?.videoWidth ?? element.width, video?.videoHeight ?? element.height);
   } finally {
     clearTimeout(timer);
@@ -53,6 +60,12 @@ async function fromElement(file: Blob): Promise<Record<string, string>> {
     video?.load();
     URL.revokeObjectURL(url);
   }
+}
+
+function isBlank(video: HTMLVideoElement): boolean {
+  const context = new OffscreenCanvas(1, 1).getContext("2d", { willReadFrequently: true });
+  context?.drawImage(video, 0, 0, 1, 1);
+  return context?.getImageData(0, 0, 1, 1).data[3] === 0;
 }
 
 function metadataOf(source: CanvasImageSource, width: number, height: number): Record<string, string> {
