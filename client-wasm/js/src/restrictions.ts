@@ -8,11 +8,11 @@ const LIMITS = [
   /passw|passcode|passphrase|^(pass|pwd|secret|pin|pincode)$/,
   /expir|ttl(s|ms|seconds)?$|until|deadline|lifetime|duration|^(exp$|valid(?!at)|not(before|after)|(start|end)s?(at|on|date|time))/,
   /^max(?!retr|attempt|size)|^limit|limit$|once$|onetime|singleuse|^(downloads|uses|views)$/,
-  /^(allowed|require|restrict|only|private|ip)|(allow|white)list|cidr|referr?er$|^(to|user|email|recipient|group|audience|domain|origin)s?$/,
-  /^(width|height|fit|quality|format|w|h|q|resize|transform|image|watermark|version|versionid|ifmatch|pinned)$|^strip|^(no|disable|block)download/,
+  /^(allowed|(ex|in)clude|require|restrict|only|private|ip)|(allow|white)list|cidr|referr?er$|^(to|user|email|recipient|group|audience|auth|prefix|domain|origin)s?$/,
+  /^(width|height|fit|quality|format|w|h|q|(re)?size|thumbnail|types|transform|image|watermark|version|versionid|ifmatch|pinned)$|^strip|^(no|disable|block)download/,
 ];
 /** Options that restrict if they are false. */
-const PERMISSIONS = /^(public|recursive|(allow|can)(download|read))/;
+const PERMISSIONS = /^(public|recursive|download$|(allow|can)(download|read))/;
 /** The same two kinds, for access that can write. */
 const WRITE_LIMITS = /^(read|view)only|^maxsize|quota|contentlength|^(content|mime)?types?$|^accept$|ifnonematch/;
 const WRITE_PERMISSIONS = /^(allow|can)?(overwrite|upsert|replace|write|edit|upload|delete)$/;

@@ -24,7 +24,7 @@ export async function restrictingOptions(test) {
   const { id } = await owner.grants.create(folder, VIEWER);
   const warn = mock.method(console, "warn", () => {});
   test.scope.defer(() => mock.reset());
-  const everywhere = [{ password: "x" }, { expiresAt: new Date() }, { expires_in: 60 }, { maxDownloads: 0 }, { allowedIps: [] }, { allowDownload: false }, { w: 9 }];
+  const everywhere = [{ password: "x" }, { expiresAt: new Date() }, { expires_in: 60 }, { maxDownloads: 0 }, { allowedIps: [] }, { allowDownload: false }, { w: 9 }, { exclude: ["a"] }, { thumbnail: true }];
   /** Each call, with the restrictions that only other calls honour. */
   const calls = [
     [(options) => owner.shares.create(key, options), { to: VIEWER.to }],
