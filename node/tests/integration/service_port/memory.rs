@@ -55,6 +55,10 @@ impl Memory {
         self.objects.lock().unwrap().1.len()
     }
 
+    pub(crate) fn forget(&self, name: &ObjectName) {
+        self.objects.lock().unwrap().1.remove(name);
+    }
+
     pub(crate) fn uploads(&self) -> usize {
         self.uploads.lock().unwrap().len()
     }

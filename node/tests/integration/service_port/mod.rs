@@ -6,6 +6,7 @@ mod copy;
 mod garbage;
 mod grpc;
 mod grpc_web;
+mod link_index;
 mod memory;
 mod plain_http;
 mod stop;

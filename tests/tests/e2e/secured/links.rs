@@ -313,3 +313,36 @@ fn manage_by_cli(bed: &Bed, existing: usize) {
     let at_node = signed.trim().replace("https://cdn.test", &bed.cluster.urls()[0]);
     assert_eq!(follow(&at_node).header("content-type"), Some("image/webp"));
 }
+
+/// The folder has more files than one step moves, and than one listing shows of their owners.
+#[test]
+fn links_move_and_end_with_a_large_folder_of_own_files() {
+    play(async {
+        let rules = "[[allow]]\nprefix = ''\nverbs = ['read', 'list', 'create', 'share']\n\
+            [[allow]]\nprefix = ''\nverbs = ['delete']\nowner = true\n";
+        let bed = Bed::start(1, rules, &[]).await;
+        let alice = bed.user("alice");
+        let bob = bed.user("bob");
+        for number in 0..70 {
+            put(&alice, &format!("a/{number:02}")).await;
+        }
+        let folder = bob.share_folder("b", "a/", Default::default()).await.unwrap().url;
+        let file = bob.share("b", "a/69", Default::default()).await.unwrap().url;
+        let statuses = || [&format!("{folder}69"), &file].map(|url| follow(url).status);
+
+        let renamed = alice.rename_prefix("b", "a/", "c/", Default::default()).await.unwrap();
+        assert_eq!((renamed.moved, renamed.ended, statuses()), (70, Default::default(), [200; 2]));
+
+        let preview = async || {
+            alice.unshare("b", "c/", holdfast::UnshareOptions::default().dry_run(true)).await.unwrap()
+        };
+        assert_eq!(preview().await.ended.hidden, 2);
+        put(&bob, "c/last").await;
+        assert_eq!(preview().await.kept, 1);
+        bob.delete("b", "c/last", Default::default()).await.unwrap();
+
+        assert_eq!(alice.delete_prefix("b", "c/").await.unwrap(), 70);
+        put(&alice, "c/69").await;
+        assert_eq!(statuses(), [401; 2]);
+    });
+}
