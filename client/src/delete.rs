@@ -110,7 +110,8 @@ impl Client {
             next = lister.next_page().await?;
         }
         if unshared.kept > 0 && self.unshare(bucket, prefix, Default::default()).await?.kept > 0 {
-            let message = "the prefix got new files meanwhile, and is still shared: repeat the call";
+            let message =
+                "the prefix is still shared, since it got new files meanwhile or you may not delete there";
             return Err(holdfast_core::error::Error::new(Code::Unavailable, message).into());
         }
         Ok(deleted)

@@ -141,6 +141,8 @@ pub enum Reason {
     Expired,
     /// The link or grant was revoked, or the key or issuer behind it.
     Revoked,
+    /// The link or grant waits for its folder's rename or delete.
+    Suspended,
     /// The token has none of the known forms.
     UnknownToken,
     /// The caller may read the picture, but not in this size.

@@ -26,8 +26,10 @@ export async function deletePrefix(call: FolderCall, prefix: string, options: De
     return 0;
   }
   const deleted = await deleteObjects(call, prefix, options);
-  if (kept > 0 && (await unshare(call, prefix)).kept > 0) {
-    throw errorOf({ code: "unavailable", message: "the prefix got new files meanwhile, and is still shared: repeat the call" });
+  // The files are gone, so nobody would repeat a call that is aborted now.
+  const finishing = { ...call, limits: { ...call.limits, signal: undefined } };
+  if (kept > 0 && (await unshare(finishing, prefix)).kept > 0) {
+    throw errorOf({ code: "unavailable", message: "the prefix is still shared, since it got new files meanwhile or you may not delete there" });
   }
   return deleted;
 }

@@ -2,7 +2,7 @@
 //!
 //! A folder is renamed file by file, and its client may die at any point. A delegation that moved first would open whatever is later
 //! put at the new path, and one that moved last would open the next folder of the old name. So before any file moves, its row notes a
-//! [`Departure`]. Whoever reads the row can then tell from the two paths whether the files have moved, and finish the move.
+//! [`Departure`]. A reader of that row compares it with the two paths, and opens only a path that is proven to hold the shared files.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -44,14 +44,14 @@ pub struct Departure {
     pub others_unix_ms: Option<u64>,
 }
 
-/// Fingerprints of one file. Rows store them.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// One file, as a row remembers it.
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Witness {
-    /// Covers the file's name.
-    pub name: u64,
-    /// Covers its name and body.
+    /// As in [`File`].
+    pub name: String,
+    /// A fingerprint of its name and body.
     pub content: u64,
-    /// Covers its name and version.
+    /// A fingerprint of its name and version.
     pub version: u64,
 }
 
@@ -62,19 +62,6 @@ pub enum Likeness {
     Name,
     /// Any time may have passed, and another file may have the name.
     Content,
-}
-
-/// What the two paths say of a departure, to a reader who does not know whether its rename still runs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Whereabouts {
-    /// The files are at the old path, perhaps edited.
-    Unmoved,
-    /// Some files have moved.
-    Split,
-    /// The files are at the new path.
-    Moved,
-    /// The files have left, and were then changed or deleted. Neither path is known to be the shared one.
-    Lost,
 }
 
 impl File {
@@ -93,7 +80,7 @@ impl File {
             u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer"))
         };
         Witness {
-            name: fingerprint(&[]),
+            name: self.name.clone(),
             content: fingerprint(&self.object.hash),
             version: fingerprint(self.version.to_text().as_bytes()),
         }
@@ -137,17 +124,17 @@ impl Departure {
         }
     }
 
-    /// Where the files are.
-    pub fn whereabouts(&self, source: &Files, target: &Files) -> Whereabouts {
-        let has_left = self.has_left(source);
-        if self.has_arrived(source, target, Likeness::Content) {
-            return if has_left { Whereabouts::Moved } else { Whereabouts::Split };
-        }
-        if !has_left || source.has_more || self.witnesses.is_empty() {
-            return Whereabouts::Unmoved;
-        }
-        let was_edited = self.has_name_in(source) && !self.has_name_in(target);
-        if was_edited { Whereabouts::Unmoved } else { Whereabouts::Lost }
+    /// Whether the new path holds exactly these files, and the old path has none of their names. A move then opens nothing new.
+    pub fn is_complete(&self, source: &Files, target: &Files) -> bool {
+        let knows_all = !self.witnesses.is_empty()
+            && self.others_unix_ms.is_none()
+            && !source.has_more
+            && !target.has_more;
+        let is_witness = |file: &File| self.witnesses.iter().any(|own| own.name == file.name);
+        let arrived = target.listed.iter().map(|file| file.witness().content);
+        knows_all
+            && !source.listed.iter().any(is_witness)
+            && arrived.eq(self.witnesses.iter().map(|own| own.content))
     }
 
     /// Whether the old path shows none of its files any more. It may hold later ones.
@@ -169,13 +156,5 @@ impl Departure {
                 Likeness::Content => file.content == witness.content,
             })
         })
-    }
-
-    fn has_name_in(&self, files: &Files) -> bool {
-        files
-            .listed
-            .iter()
-            .map(File::witness)
-            .any(|file| self.witnesses.iter().any(|own| own.name == file.name))
     }
 }

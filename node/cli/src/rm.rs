@@ -106,7 +106,7 @@ impl Rm {
         }
         if kept > 0 && !self.dry_run && self.unshare(client, scope).await? > 0 {
             return Err(Failure::failed(format!(
-                "{scope} got new files meanwhile, and is still shared: run the command again"
+                "{scope} is still shared, since it got new files meanwhile or you may not delete there"
             )));
         }
         Ok(())

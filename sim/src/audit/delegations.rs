@@ -55,6 +55,7 @@ impl Stored {
     }
 
     pub(super) fn end(self, model: &mut Model) {
+        self.set_suspended(model, false);
         match self {
             Self::Link(at) => model.links[at].end_hour = 0,
             Self::Loan(at) => model.loans[at].is_revoked = true,
@@ -78,7 +79,15 @@ impl Stored {
         turn.expect(("revoke", self), Ok(()), real)
     }
 
+    pub(super) fn set_suspended(self, model: &mut Model, is_suspended: bool) {
+        match self {
+            Self::Link(at) => model.links[at].is_suspended = is_suspended,
+            Self::Loan(at) => model.loans[at].link.is_suspended = is_suspended,
+        }
+    }
+
     pub(super) fn move_to(self, model: &mut Model, path: Name, rules: Rules) {
+        self.set_suspended(model, false);
         match self {
             Self::Link(at) => {
                 model.links[at].owner = model.owner(model.links[at].maker);
@@ -145,7 +154,7 @@ impl Stored {
             Self::Link(at) => Who { role: Role::Link(at), ..Who::ADMIN },
             Self::Loan(at) => {
                 let recipient =
-                    (0..USERS.len()).map(Role::User).find(|role| model.loans[at].admits(model, *role));
+                    (0..USERS.len()).map(Role::User).find(|role| model.loans[at].is_for(model, *role));
                 Who { role: recipient.unwrap_or(Role::User(1)), through: Some(at), origin: None }
             }
         }

@@ -44,18 +44,34 @@ pub(super) async fn delete_folder(turn: &mut Turn<'_>) -> Checked {
     let folder = file.parent();
     share_around(turn).await?;
     let shared = Stored::under(&turn.audit.model, folder);
+    let model = &turn.audit.model;
+    let may_end = |it: &Stored| {
+        model
+            .rights(who, folder)
+            .to_all("list")
+            .and(model.rights(who, it.path(model)).to_all("delete"))
+            .is_ok()
+    };
+    let own = shared.iter().copied().find(|it| it.is_used_by(who)).filter(may_end);
+    let mut noted = own.map(|own| files(model, own.path(model)));
     let kept = unshare(turn, who, folder).await?;
     if !turn.random.one_in(3) {
         for name in files(&turn.audit.model, folder).into_keys() {
             turn.name = folder.join(name);
             writes::delete(turn).await?;
         }
-        if kept > 0 {
+        if kept > 0 && turn.random.one_in(2) {
             unshare(turn, who, folder).await?;
+            noted = own.map(|own| files(&turn.audit.model, own.path(&turn.audit.model)));
         }
         put_as_admin(turn, file).await?;
     }
-    delegations::verify(turn, &shared, &[file]).await
+    let Some((own, noted)) = own.zip(noted) else { return delegations::verify(turn, &shared, &[file]).await };
+    let model = &mut turn.audit.model;
+    let source = files(model, own.path(model));
+    own.set_suspended(model, !source.is_empty() && Announced { files: noted, rules: None }.has_left(&source));
+    delegations::verify(turn, &shared, &[file]).await?;
+    own.revoke(turn).await
 }
 
 pub(super) async fn rename_folder(turn: &mut Turn<'_>) -> Checked {
@@ -87,7 +103,12 @@ pub(super) async fn rename_folder(turn: &mut Turn<'_>) -> Checked {
     let names = [file, rename.target_of(file), to.join("private")];
     let moves_max = turn.random.pick(&[0, 1, 1, 2, usize::MAX, usize::MAX]);
     rename.attempt(turn, moves_max).await?;
-    delegations::verify(turn, &shared, &names).await?;
+    // Otherwise nobody reads the rows before the next change.
+    if moves_max == usize::MAX || turn.random.one_in(2) {
+        rename.settle(turn).await?;
+        delegations::verify(turn, &shared, &names).await?;
+    }
+    turn.who = Who::ADMIN;
     if rename.announced.is_empty() && moves_max == usize::MAX {
         return Ok(());
     }
@@ -116,7 +137,7 @@ pub(super) async fn rename_folder(turn: &mut Turn<'_>) -> Checked {
             put_as_admin(turn, name).await?;
         }
     }
-    rename.settle(&mut turn.audit.model);
+    rename.settle(turn).await?;
     delegations::verify(turn, &shared, &names).await?;
     rename.attempt(turn, usize::MAX).await?;
     delegations::verify(turn, &shared, &names).await?;
@@ -162,14 +183,16 @@ async fn unshare(turn: &mut Turn<'_>, who: Who, prefix: Name) -> Result<u64, Str
     let model = &mut turn.audit.model;
     let allowed = model.rights(who, prefix).to_all("list");
     let mut ending = Stored::under(model, prefix);
-    ending.retain(|it| allowed.is_ok() && model.rights(who, it.path(model)).to("delete").is_ok());
-    let deletable = ending.len();
+    let may_delete = |it: &Stored| model.rights(who, it.path(model)).to("delete").is_ok();
+    ending.retain(|it| allowed.is_ok() && (may_delete(it) || it.reported(model, who).is_some()));
+    let known = ending.len();
+    ending.retain(may_delete);
     ending.retain(|it| {
         let right = model.rights(who, it.path(model)).to("delete").unwrap_or_default();
         let is_needed = it.is_used_by(who) && right.only.is_none() && !files(model, prefix).is_empty();
         !is_needed && files(model, it.path(model)).values().all(|file| right.covers(&file.shown).is_ok())
     });
-    let kept = (deletable - ending.len()) as u64;
+    let kept = (known - ending.len()) as u64;
     let expected = Vec::from_iter(ending.iter().map(|it| it.reported(model, who)));
     ending.iter().for_each(|it| it.end(model));
     fire("ended with its folder", ending.len() as u64);
@@ -256,7 +279,6 @@ impl Rename {
                 }
                 if moves_max == 0 {
                     fire("interrupted with sharing", self.announced.len() as u64);
-                    self.settle(&mut turn.audit.model);
                     return Ok(());
                 }
             }
@@ -268,13 +290,16 @@ impl Rename {
         expect_ended(turn, ending, ended)
     }
 
-    /// An administrator's call between two attempts.
+    /// An administrator's call between two attempts. Removing the target cancels the moves, and ends the suspended.
     async fn unshare(&mut self, turn: &mut Turn<'_>, prefix: Name) -> Checked {
-        // A grant that waits for its own rename would be settled by this call. The model leaves that to the next attempt.
-        let model = &turn.audit.model;
-        if self.announced.keys().any(|it| it.is_used_by(self.who) && files(model, it.path(model)).is_empty())
-        {
-            return Ok(());
+        self.settle(turn).await?;
+        for stored in Vec::from_iter(self.announced.keys().copied()) {
+            if stored.is_used_by(self.who) {
+                stored.revoke(turn).await?;
+            } else if prefix == self.to && stored.link(&turn.audit.model).is_suspended {
+                let path = self.target_of(stored.path(&turn.audit.model));
+                stored.move_to(&mut turn.audit.model, path, None);
+            }
         }
         unshare(turn, Who::ADMIN, prefix).await?;
         let live = Stored::under(&turn.audit.model, self.from);
@@ -363,29 +388,41 @@ impl Rename {
             let has_only_copies =
                 target.iter().all(|(name, it)| source.get(name).is_some_and(|own| is_copy(own, it)));
             Refusal::Condition.unless(rules.is_none() || resumed.is_some() || has_only_copies)?;
+            let was_always_empty =
+                source.is_empty() && self.announced.get(&stored).is_some_and(|it| it.files.is_empty());
+            let rules = rules.filter(|_| !link.is_suspended || resumed.is_some() || was_always_empty);
             planned.insert(stored, Announced { files: resumed.map_or(source, |it| it.files.clone()), rules });
         }
         Ok(planned)
     }
 
-    /// A delegation follows once its files have left, without the client.
-    fn settle(&mut self, model: &mut Model) {
+    /// What readers make of the delegations of a client that has died.
+    async fn settle(&mut self, turn: &mut Turn<'_>) -> Checked {
         for (stored, announced) in self.announced.clone() {
+            let model = &mut turn.audit.model;
             let source = files(model, stored.path(model));
             let target = files(model, self.target_of(stored.path(model)));
-            let has_left = announced.gone(&source).count() == announced.files.len();
-            let is_needed = stored.is_used_by(self.who) && source.is_empty();
-            if !has_left || is_needed || announced.files.is_empty() {
+            if !announced.has_left(&source) || stored.is_used_by(self.who) && source.is_empty() {
                 continue;
             }
             let has_name_in = |files: &Files| announced.files.keys().any(|name| files.contains_key(name));
-            if announced.has_arrived(&source, &target) {
+            let contents =
+                |files: &Files| Vec::from_iter(files.iter().map(|(name, it)| (*name, it.shown.hash.clone())));
+            let is_complete = !target.is_empty()
+                && contents(&target) == contents(&announced.files)
+                && !has_name_in(&source);
+            if is_complete && announced.rules.is_some() {
                 self.finish(model, stored);
-            } else if !has_name_in(&source) || has_name_in(&target) {
+            } else if has_name_in(&target) || announced.files.is_empty() {
+                fire("suspended by a rename", 1);
+                stored.set_suspended(model, true);
+            } else {
+                // No file has moved. Whether the node can prove that depends on old tombstones, which the model lacks.
                 self.announced.remove(&stored);
-                stored.end(model);
+                stored.revoke(turn).await?;
             }
         }
+        Ok(())
     }
 
     fn finish(&mut self, model: &mut Model, stored: Stored) {
@@ -404,6 +441,10 @@ impl Rename {
 }
 
 impl Announced {
+    fn has_left(&self, source: &Files) -> bool {
+        self.gone(source).count() == self.files.len()
+    }
+
     fn gone(&self, source: &Files) -> impl Iterator<Item = (&&'static str, &Item)> {
         self.files
             .iter()

@@ -33,7 +33,7 @@ impl Loan {
 
     pub(super) fn admits(&self, model: &Model, role: Role) -> bool {
         let user = if let Role::Link(at) = role { model.links[at].maker } else { role };
-        self.is_for(model, user) && self.is_live(model) && self.stands(model)
+        self.is_for(model, user) && self.is_live(model) && self.stands(model) && !self.link.is_suspended
     }
 
     fn is_live(&self, model: &Model) -> bool {
@@ -52,7 +52,7 @@ impl Loan {
     }
 
     /// Only the role `editor` comes with a verified address.
-    fn is_for(&self, model: &Model, role: Role) -> bool {
+    pub(super) fn is_for(&self, model: &Model, role: Role) -> bool {
         let Role::User(at) = role else { return false };
         let (issuer, subject, group) = USERS[at];
         issuer == self.issuer

@@ -46,6 +46,7 @@ pub(super) fn delegate(
         version: None,
         hash: None,
         width: None,
+        is_suspended: false,
         share_id: None,
         through,
     })

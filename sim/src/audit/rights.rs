@@ -60,6 +60,8 @@ pub(super) struct Link {
     pub(super) hash: Option<String>,
     /// It reads only pictures of this width.
     pub(super) width: Option<u32>,
+    /// It waits for its folder's unfinished rename or delete.
+    pub(super) is_suspended: bool,
     pub(super) share_id: Option<String>,
     pub(super) through: Option<usize>,
 }
@@ -167,7 +169,7 @@ impl<'a> Rights<'a> {
         let is_refused = who.role != Role::Admin
             && who.origin.is_some_and(|origin| !origins.is_empty() && !origins.contains(&origin))
             || matches!(link.map_or(who.role, |link| link.maker), Role::Key(at) if model.keys[at].is_revoked || model.keys[at].end_hour.is_some_and(|end| end <= model.hour))
-            || link.is_some_and(|link| link.end_hour <= model.hour)
+            || link.is_some_and(|link| link.end_hour <= model.hour || link.is_suspended)
             || self.through().is_some_and(|at| !model.loans[at].admits(model, who.role));
         if is_refused { Err(Denial::Caller) } else { Ok(()) }
     }

@@ -81,7 +81,88 @@ async function interrupt({ admin, ann, userOf }, calls, { leavesCopy }) {
   return isDone;
 }
 
+/** Shares `a/` with these files, and lets its rename to `b/` die once the first file has moved, or just before that. */
+async function abandon({ ann, userOf, configure }, root, names, { movesFirst = true } = {}) {
+  await configure({}, { prefix: "{sub}/" });
+  const a = `ann/${root}/a/`;
+  const b = `ann/${root}/b/`;
+  await fill(ann, ...names.map((name) => a + name));
+  const grant = await ann.grants.create(a, VIEWER);
+  const dying = beforeMoves(userOf("ann"), async () => {
+    if (movesFirst) await ann.rename(a + names[0], b + names[0]);
+    throw new Error("died");
+  });
+  await assert.rejects(renamePrefix(dying, a, b), { message: "died" });
+  return { a, b, grant, read: (key) => textOf(userOf("bob").through(grant), key) };
+}
+
 export const scenarios = {
+  async "abandoned-then-name-reused"(test) {
+    const { a, b, grant, read } = await abandon(test, "r", ["x"]);
+    await test.ann.delete(`${b}x`);
+    await fill(test.ann, `${a}x`, `${a}secret`);
+    assert.equal(await read(`${a}secret`), "forbidden");
+    assert.deepEqual((await renamePrefix(test.ann, a, b)).endedGrants, [grant]);
+    assert.equal(await read(`${b}secret`), "forbidden");
+  },
+
+  async "abandoned-then-rest-changed"(test) {
+    for (const [root, change] of Object.entries({ edited: (key) => test.ann.put(key, "edited"), deleted: (key) => test.ann.delete(key) })) {
+      const { a, b, read } = await abandon(test, root, ["x", "y"]);
+      await fill(test.ann, `${b}secret`);
+      await change(`${a}y`);
+      assert.equal(await read(`${b}secret`), "forbidden");
+      await renamePrefix(test.ann, a, b);
+      assert.equal(await read(`${b}x`), `${a}x`);
+    }
+  },
+
+  async "abandoned-before-any-move"(test) {
+    const { a, read } = await abandon(test, "r", ["x"], { movesFirst: false });
+    await test.ann.rename(`${a}x`, `${a}final`);
+    assert.equal(await read(`${a}final`), `${a}x`);
+  },
+
+  async "abandoned-then-renamed-back"(test) {
+    const { a, b, read } = await abandon(test, "r", ["x"]);
+    await test.ann.put(`${b}x`, "edited");
+    await assert.rejects(renamePrefix(test.ann, a, b), { code: "condition-failed", message: /back first/ });
+    assert.deepEqual(await renamePrefix(test.ann, b, a), { moved: 1, remaining: 0, ...NONE_ENDED });
+    assert.equal(await read(`${a}x`), "edited");
+  },
+
+  async "abandoned-then-target-reused"(test) {
+    const { a, b, read } = await abandon(test, "r", ["x", "y"]);
+    await test.ann.deletePrefix(b);
+    await test.ann.put(`${b}x`, `${a}x`);
+    await fill(test.ann, `${b}secret`);
+    await assert.rejects(renamePrefix(test.ann, a, b), { code: "condition-failed" });
+    assert.deepEqual([await read(`${a}y`), await read(`${b}secret`)], [`${a}y`, "forbidden"]);
+  },
+
+  async "abandoned-delete-through-a-grant"({ ann, userOf, configure }) {
+    await configure({}, { prefix: "{sub}/" });
+    await fill(ann, "ann/a/x");
+    const bob = userOf("bob").through(await ann.grants.create("ann/a/", EDITOR));
+    await assert.rejects(bob.deletePrefix("ann/a/", { onProgress: () => assert.fail("died") }), { message: "died" });
+    await fill(ann, "ann/a/x");
+    assert.equal(await textOf(bob, "ann/a/x"), "forbidden");
+  },
+
+  async "rename-while-edited-and-read"({ ann, userOf }) {
+    await fill(ann, "a/x");
+    const link = await ann.shares.create("a/x");
+    const busy = userOf("ann");
+    busy.rename = async (...move) => {
+      const moved = await ann.rename(...move);
+      await ann.put("b/x", "edited");
+      assert.equal(await textAt(link.url), 403);
+      return moved;
+    };
+    assert.deepEqual(await renamePrefix(busy, "a/", "b/"), { moved: 1, remaining: 0, ...NONE_ENDED });
+    assert.equal(await textAt(link.url), "edited");
+  },
+
   async "rename-interrupted"(test) {
     await test.configure({}, { prefix: "team/", claims: { team: "red" } });
     let calls = 0;

@@ -126,7 +126,14 @@ impl InUse {
             Table::<R>::new(&authenticator.backend, BucketName::new(bucket)?, &settings.document, soon());
         let revoked =
             || Error::owned(R::REFUSAL, format!("the {} was revoked", R::NOUN)).because(Reason::Revoked);
-        let row = table.get(id).await?.row.ok_or_else(revoked)?;
+        let read = table.get(id).await?;
+        if read.is_suspended {
+            let advice = "if that was interrupted, its owner must repeat it";
+            let message =
+                format!("the {} is suspended while its folder is renamed or deleted: {advice}", R::NOUN);
+            return Err(Error::owned(Code::Forbidden, message).because(Reason::Suspended));
+        }
+        let row = read.row.ok_or_else(revoked)?;
         let delegation = Arc::new(row.delegation()?);
         Ok((row, Self { id: id.to_owned(), delegation, read_at }))
     }

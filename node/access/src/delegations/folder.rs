@@ -61,7 +61,7 @@ pub struct Position {
 #[derive(Default)]
 pub struct Report {
     pub ended: v1::EndedSharing,
-    /// The delegations that can end only after their files are gone.
+    /// The delegations that stay, at least until their files are gone.
     pub kept: u64,
     /// The key of a file that a moved delegation would expose. The rename must not go on.
     pub exposed: Option<String>,
@@ -75,6 +75,8 @@ pub struct Report {
 enum Verdict {
     Skip,
     Keep,
+    /// The delete needs this grant. The note keeps it from opening a later folder, should the client die.
+    KeepUntilDeleted(PendingMove),
     Exposes(String),
     Announce(PendingMove),
     Move(PendingMove),
@@ -88,6 +90,8 @@ struct Sides {
     to: String,
     source: Files,
     target: Files,
+    /// The files at the old path may be a later folder's.
+    is_suspended: bool,
 }
 
 impl FolderSharing<'_> {
@@ -135,23 +139,22 @@ impl FolderSharing<'_> {
             let read = table.read(index::id_in(key)).await?;
             let Some(mut row) = read.row.clone() else { return Ok(None) };
             let is_listed = table.is_listed(&row, key, self.prefix);
-            let has_ended = match self.settle(table, step, &row).await? {
+            let is_suspended = match self.settle(table, step, &row).await? {
                 Settled::Unchanged => false,
                 Settled::Changed(row) => {
                     table.replace(&read, &row).await?;
                     continue;
                 }
-                Settled::Ended => true,
+                Settled::Suspended => true,
             };
             let verdict = match step {
-                _ if has_ended && (is_listed || self.is_moving_in(&row)) => Verdict::End,
+                _ if is_suspended && self.is_moving_in(&row) => Verdict::End,
                 _ if !is_listed => return Ok(None),
                 Step::End => self.judge_end(table, &row).await?,
-                Step::Announce(to) => self.judge_announcement(
-                    &row,
-                    self.announced(&row, step),
-                    self.sides(table, &row, to).await?,
-                )?,
+                Step::Announce(to) => {
+                    let sides = Sides { is_suspended, ..self.sides(table, &row, to).await? };
+                    self.judge_announcement(&row, self.announced(&row, step), sides)?
+                }
                 Step::Finish(to) => {
                     self.judge_finish(&row, self.announced(&row, step), self.sides(table, &row, to).await?)?
                 }
@@ -161,6 +164,10 @@ impl FolderSharing<'_> {
                 Verdict::Skip | Verdict::Keep | Verdict::Exposes(_) => true,
                 Verdict::Announce(pending) => {
                     self.log("rename the folder of", &row, &format!(" to {}", pending.to));
+                    row.set_pending(Some(pending.clone()));
+                    table.replace(&read, &row).await?
+                }
+                Verdict::KeepUntilDeleted(pending) => {
                     row.set_pending(Some(pending.clone()));
                     table.replace(&read, &row).await?
                 }
@@ -188,7 +195,23 @@ impl FolderSharing<'_> {
         pending.is_in_use &= self.own_grant() == Some(row.id());
         row.set_pending(Some(pending));
         let settled = Settled::of(table, &row).await?;
-        if matches!(settled, Settled::Unchanged) && self.is_moving_in(&row) && !self.dry_run {
+        if !self.is_moving_in(&row) {
+            return Ok(settled);
+        }
+        let stays = match (&settled, step) {
+            (Settled::Unchanged, _) => true,
+            // The files return to their old path, which has no others.
+            (Settled::Suspended, Step::Announce(folder)) => {
+                let name = row.pending().and_then(|pending| pending.to.strip_prefix(self.prefix));
+                row.path().strip_prefix(folder) == name
+                    && files_at(table, &row.delegation()?.path).await?.listed.is_empty()
+            }
+            _ => false,
+        };
+        if stays && self.dry_run {
+            return Ok(Settled::Unchanged);
+        }
+        if stays {
             // Its half-filled target is being deleted or renamed, so a later folder of that name is another one.
             row.set_pending(None);
             return Ok(Settled::Changed(row));
@@ -222,13 +245,20 @@ impl FolderSharing<'_> {
 
     async fn judge_end<R: Row>(&self, table: &Table<R>, row: &R) -> Result<Verdict, Error> {
         let may_end = match self.right_to(Verb::Delete, row.path()) {
+            Backing::Nothing if self.may_list(row) => false,
             Backing::Nothing => return Ok(Verdict::Skip),
             Backing::OwnObjects => self.owns_all(table, &row.delegation()?.path).await?,
             Backing::All if self.own_grant() == Some(row.id()) && !self.dry_run => {
-                list_files(&*table.backend, self.bucket, self.prefix, None, 1, table.deadline)
-                    .await?
-                    .listed
-                    .is_empty()
+                let first =
+                    list_files(&*table.backend, self.bucket, self.prefix, None, 1, table.deadline).await?;
+                if first.listed.is_empty() {
+                    return Ok(Verdict::End);
+                }
+                let departure =
+                    Departure::new(&files_at(table, &row.delegation()?.path).await?, self.now_unix_ms());
+                let mut pending = PendingMove::new(String::new(), &departure, None, self.now_unix_ms());
+                pending.is_in_use = true;
+                return Ok(Verdict::KeepUntilDeleted(pending));
             }
             Backing::All => true,
         };
@@ -241,7 +271,7 @@ impl FolderSharing<'_> {
         earlier: Option<&PendingMove>,
         sides: Sides,
     ) -> Result<Verdict, Error> {
-        let Sides { to, source, target } = sides;
+        let Sides { to, source, target, is_suspended } = sides;
         let resumed = earlier
             .map(PendingMove::departure)
             .filter(|it| it.has_arrived(&source, &target, Likeness::Content));
@@ -252,6 +282,11 @@ impl FolderSharing<'_> {
             && let Some(file) = source.stranger_in(&target)
         {
             return Ok(Verdict::Exposes(to + &file.name));
+        }
+        let was_always_empty = source.listed.is_empty()
+            && row.pending().is_some_and(|it| it.departure().witnesses.is_empty() && !it.to.is_empty());
+        if is_suspended && resumed.is_none() && !was_always_empty {
+            return Ok(Verdict::End);
         }
         let departure = resumed.unwrap_or_else(|| Departure::new(&source, self.now_unix_ms()));
         let mut pending = PendingMove::new(to, &departure, moved.as_ref(), self.now_unix_ms());
@@ -265,7 +300,7 @@ impl FolderSharing<'_> {
         announced: Option<&PendingMove>,
         sides: Sides,
     ) -> Result<Verdict, Error> {
-        let Sides { to, source, target } = sides;
+        let Sides { to, source, target, .. } = sides;
         let departure = announced.map(PendingMove::departure).unwrap_or_default();
         let has_left = announced.is_some() && departure.has_left(&source);
         if !has_left && !self.may_delete(row, &source) {
@@ -279,7 +314,9 @@ impl FolderSharing<'_> {
             // Its files were written after the rename had passed them.
             return Ok(Verdict::Skip);
         }
-        Ok(match self.moved(row, &to, &target)?.filter(|_| has_arrived || target.listed.is_empty()) {
+        let is_empty_folder =
+            target.listed.is_empty() && row.pending().is_none_or(|it| it.departure().witnesses.is_empty());
+        Ok(match self.moved(row, &to, &target)?.filter(|_| has_arrived || is_empty_folder) {
             Some(moved) => Verdict::Move(PendingMove::new(to, &departure, Some(&moved), self.now_unix_ms())),
             None => Verdict::End,
         })
@@ -305,7 +342,7 @@ impl FolderSharing<'_> {
         let to = [folder, &row.path()[self.prefix.len()..]].concat();
         let new = Path::new(to.clone(), old.is_folder());
         let (source, target) = try_join(files_at(table, &old), files_at(table, &new)).await?;
-        Ok(Sides { to, source, target })
+        Ok(Sides { to, source, target, is_suspended: false })
     }
 
     /// The row's pending move, if it belongs to this rename.
@@ -319,7 +356,7 @@ impl FolderSharing<'_> {
         report.rows += 1;
         let Some((row, verdict)) = visited else { return };
         match verdict {
-            Verdict::Keep => report.kept += 1,
+            Verdict::Keep | Verdict::KeepUntilDeleted(_) => report.kept += 1,
             Verdict::Exposes(key) => report.exposed = Some(key),
             Verdict::End | Verdict::Announce(PendingMove { ends: true, .. }) => {
                 if self.may_list(&row) {

@@ -34,7 +34,12 @@ pub(super) fn id_in(key: &str) -> &str {
 /// The keys of all pointers to the row with this head.
 pub(super) fn pointers<R: Row>(bucket: &str, id: &str, head: &Head) -> Vec<String> {
     let mut pointers = R::pointers(bucket, id, head);
-    pointers.extend(head.metadata.get(MOVING_TO).map(|path| path_pointer::<R>(bucket, path, id)));
+    pointers.extend(
+        head.metadata
+            .get(MOVING_TO)
+            .filter(|path| !path.is_empty())
+            .map(|path| path_pointer::<R>(bucket, path, id)),
+    );
     pointers.dedup();
     pointers
 }

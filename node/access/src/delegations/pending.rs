@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::access::relocation::{Departure, File, Files, WITNESSES_MAX, Whereabouts, Witness};
+use holdfast_core::access::relocation::{Departure, File, Files, Likeness, WITNESSES_MAX, Witness};
 use holdfast_core::access::{Delegation, Path};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
@@ -17,11 +17,11 @@ use super::table::{Row, Table};
 /// The files that are read at each of a delegation's paths: its witnesses, and as many that were added among them.
 pub(super) const FILES_MAX: usize = 2 * WITNESSES_MAX;
 /// Each use of a row with a pending move costs a listing. So the move is forgotten if no file has arrived after this time.
-const ABANDONED_MS: u64 = 86_400_000;
+const ABANDONED_MS: u64 = 12 * 3_600_000;
 
 #[derive(Clone, prost::Message)]
 pub struct PendingMove {
-    /// The new path.
+    /// The new path. It is empty if the files are being deleted.
     #[prost(string, tag = "1")]
     pub(super) to: String,
     /// The delegation cannot move, and ends when its files have.
@@ -32,23 +32,34 @@ pub struct PendingMove {
     rests_on_rules: bool,
     #[prost(btree_map = "fixed64, uint32", tag = "4")]
     rules: BTreeMap<u64, u32>,
-    /// The three fingerprints of each [`Witness`].
-    #[prost(fixed64, repeated, tag = "5")]
-    witnesses: Vec<u64>,
+    #[prost(message, repeated, tag = "5")]
+    witnesses: Vec<StoredWitness>,
     #[prost(uint64, optional, tag = "6")]
     others_unix_ms: Option<u64>,
     #[prost(uint64, tag = "7")]
     noted_unix_ms: u64,
-    /// The rename runs through this grant, so only its last step moves or ends it.
+    /// The rename or delete runs through this grant, so only its last step moves or ends it.
     #[prost(bool, tag = "8")]
     pub(super) is_in_use: bool,
+}
+
+/// See [`Witness`].
+#[derive(Clone, prost::Message)]
+struct StoredWitness {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(fixed64, tag = "2")]
+    content: u64,
+    #[prost(fixed64, tag = "3")]
+    version: u64,
 }
 
 /// What a reader makes of a row with a pending move.
 pub(super) enum Settled<R> {
     Unchanged,
     Changed(R),
-    Ended,
+    /// Neither path is known to hold the shared files, so the row opens nothing until a call on its folder decides.
+    Suspended,
 }
 
 impl PendingMove {
@@ -61,7 +72,12 @@ impl PendingMove {
     ) -> Self {
         let mut pending = Self {
             to,
-            witnesses: departure.witnesses.iter().flat_map(|it| [it.name, it.content, it.version]).collect(),
+            witnesses: departure
+                .witnesses
+                .iter()
+                .cloned()
+                .map(|Witness { name, content, version }| StoredWitness { name, content, version })
+                .collect(),
             others_unix_ms: departure.others_unix_ms,
             noted_unix_ms: now_unix_ms,
             ..Self::default()
@@ -84,11 +100,11 @@ impl PendingMove {
     }
 
     pub(super) fn departure(&self) -> Departure {
-        let witnesses = self.witnesses.as_chunks().0.iter().map(|&[name, content, version]| Witness {
-            name,
-            content,
-            version,
-        });
+        let witnesses = self
+            .witnesses
+            .iter()
+            .cloned()
+            .map(|StoredWitness { name, content, version }| Witness { name, content, version });
         Departure { witnesses: witnesses.collect(), others_unix_ms: self.others_unix_ms }
     }
 
@@ -105,30 +121,56 @@ impl PendingMove {
 impl<R: Row> Settled<R> {
     pub(super) async fn of(table: &Table<R>, row: &R) -> Result<Self, Error> {
         let Some(pending) = row.pending().filter(|_| !table.is_standby) else { return Ok(Self::Unchanged) };
-        let is_old = pending.noted_unix_ms.saturating_add(ABANDONED_MS) < table.backend.ambient().unix_ms();
+        let age_ms = table.backend.ambient().unix_ms().saturating_sub(pending.noted_unix_ms);
+        let is_abandoned = age_ms > ABANDONED_MS;
         let departure = pending.departure();
         let path = row.delegation()?.path;
         let source = files_at(table, &path).await?;
         let has_left = departure.has_left(&source);
-        // The rename still needs its own grant, unless the old name is in use again.
+        // The call still needs its own grant, unless the old name is in use again.
         let is_needed = pending.is_in_use && source.listed.is_empty();
-        if !is_old && (!has_left || is_needed) {
+        if !is_abandoned && (!has_left || is_needed) {
             return Ok(Self::Unchanged);
         }
         let target = files_at(table, &Path::new(pending.to.clone(), path.is_folder())).await?;
-        let whereabouts = departure.whereabouts(&source, &target);
-        sometimes!(whereabouts == Whereabouts::Moved, "a reader finishes the move of a delegation");
-        Ok(match whereabouts {
-            Whereabouts::Moved if !pending.ends => Self::Changed(pending.applied_to(row.clone())),
-            Whereabouts::Moved | Whereabouts::Lost => Self::Ended,
-            Whereabouts::Unmoved if is_old => {
-                let mut row = row.clone();
-                row.set_pending(None);
-                Self::Changed(row)
-            }
-            Whereabouts::Unmoved | Whereabouts::Split => Self::Unchanged,
-        })
+        if !pending.ends && departure.is_complete(&source, &target) {
+            sometimes!("a reader finishes the move of a delegation");
+            return Ok(Self::Changed(pending.applied_to(row.clone())));
+        }
+        if has_left && !was_never_begun(table, pending, age_ms).await? {
+            sometimes!("a delegation waits for its unfinished rename");
+            return Ok(Self::Suspended);
+        }
+        if is_abandoned && !departure.has_arrived(&source, &target, Likeness::Content) {
+            let mut row = row.clone();
+            row.set_pending(None);
+            return Ok(Self::Changed(row));
+        }
+        Ok(Self::Unchanged)
     }
+}
+
+/// Whether it is certain that no file has moved: none of the witnesses' new keys has an object or a tombstone.
+async fn was_never_begun<R: Row>(
+    table: &Table<R>,
+    pending: &PendingMove,
+    age_ms: u64,
+) -> Result<bool, Error> {
+    if pending.to.is_empty() || pending.witnesses.is_empty() || age_ms >= table.backend.tombstone_expiry_ms()
+    {
+        return Ok(false);
+    }
+    for witness in &pending.witnesses {
+        let Ok(name) = ObjectName::new(table.bucket.as_str(), &[&*pending.to, &witness.name].concat()) else {
+            continue;
+        };
+        match table.backend.head(name, table.deadline).await {
+            Err(Error { code: Code::NotFound, tombstone: None, .. }) => {}
+            Ok(_) | Err(Error { code: Code::NotFound, .. }) => return Ok(false),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(true)
 }
 
 /// The file at a path, or the first files in it.

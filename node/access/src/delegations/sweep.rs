@@ -17,7 +17,7 @@ use node_backend::system_rows::{Scan, row_name};
 use node_env::tasks;
 use node_settings::store::SettingsStore;
 
-use super::table::{Row, unless_changed};
+use super::table::{Row, Table, unless_changed};
 use super::{StoredGrant, StoredLink, index};
 use crate::authorizer::Authorizer;
 
@@ -25,7 +25,7 @@ use crate::authorizer::Authorizer;
 const ORPHAN_KEPT_MS: u64 = 3_600_000;
 const REMOVED_AT_ONCE: usize = 32;
 
-/// Sweeps the tables of all buckets. It reads only heads, and holds a short hash of each pointer.
+/// Sweeps the tables of all buckets. It reads heads, and holds a short hash of each pointer.
 pub struct Sweeper {
     backend: Arc<dyn Backend>,
     settings: Arc<SettingsStore>,
@@ -62,6 +62,12 @@ impl Sweeper {
             }
             kept += 1;
             let bucket = SystemTable::shared_bucket(key.as_str()).unwrap_or_default();
+            if index::is_moving(&head) {
+                // The read finishes or forgets an abandoned move.
+                Table::<R>::new(&self.backend, BucketName::new(bucket)?, &settings.document, soon())
+                    .get(index::id_in(key.as_str()))
+                    .await?;
+            }
             let may_write = repairs && !settings.document.is_standby(bucket);
             markers.extend(index::marker::<R>(bucket).map(|marker| (marker, may_write)));
             for pointer in index::pointers::<R>(bucket, index::id_in(key.as_str()), &Head::of(&head)) {

@@ -84,6 +84,12 @@ pub struct Read<R> {
     pub row: Option<R>,
     /// Holds while the register stays as it was read.
     pub unchanged: Condition,
+    /// The row opens nothing until its folder's rename or delete is finished. Only [`Table::get`] finds that out.
+    pub is_suspended: bool,
+}
+
+impl<R> Read<R> {
+    const ABSENT: Self = Self { row: None, unchanged: Condition::IfAbsent, is_suspended: false };
 }
 
 /// A part of a listing. It may be empty although more follows.
@@ -113,10 +119,12 @@ impl<R: Row> Table<R> {
     pub async fn get(&self, id: &str) -> Result<Read<R>, Error> {
         loop {
             let read = self.read(id).await?;
-            let is_pending = read.row.as_ref().is_some_and(|row| row.pending().is_some());
-            if !is_pending || !Box::pin(self.settle(&read)).await.map_err(as_unavailable)? {
-                return Ok(read);
-            }
+            let Some(row) = read.row.as_ref().filter(|row| row.pending().is_some()) else { return Ok(read) };
+            match Box::pin(Settled::of(self, row)).await.map_err(as_unavailable)? {
+                Settled::Unchanged => return Ok(read),
+                Settled::Suspended => return Ok(Read { is_suspended: true, ..read }),
+                Settled::Changed(row) => Box::pin(self.replace(&read, &row)).await.map_err(as_unavailable)?,
+            };
         }
     }
 
@@ -127,20 +135,24 @@ impl<R: Row> Table<R> {
         }
         let record = match self.backend.get(row_name(&self.key(id))?, self.deadline).await {
             Err(error) if error.code == Code::NotFound => {
-                return Ok(Read { row: None, unchanged: Condition::IfAbsent });
+                return Ok(Read::ABSENT);
             }
             record => record.map_err(as_unavailable)?,
         };
         let object = object_of(&record)?;
         let row = (object.size > 0).then(|| R::from_register(id, object)).transpose();
         let corrupt = |_| Error::owned(Code::Integrity, format!("the {}'s record is corrupt", R::NOUN));
-        Ok(Read { row: row.map_err(corrupt)?, unchanged: Condition::IfVersion(record.version) })
+        Ok(Read {
+            row: row.map_err(corrupt)?,
+            unchanged: Condition::IfVersion(record.version),
+            is_suspended: false,
+        })
     }
 
     /// Writes a new row. `false`: the id is taken.
     pub async fn insert(&self, row: &R) -> Result<bool, Error> {
         index::mark_if_empty(self).await?;
-        self.replace(&Read { row: None, unchanged: Condition::IfAbsent }, row).await
+        self.replace(&Read::ABSENT, row).await
     }
 
     /// Writes a row, after its new pointers. `false`: the register has changed since `old` was read.
@@ -223,21 +235,6 @@ impl<R: Row> Table<R> {
         let has_expired =
             row.delegation().is_ok_and(|it| it.expires_unix_ms <= self.backend.ambient().unix_ms());
         row.path().starts_with(prefix) && !has_expired
-    }
-
-    /// Answers whether the register must be read again.
-    async fn settle(&self, read: &Read<R>) -> Result<bool, Error> {
-        let Some(row) = &read.row else { return Ok(false) };
-        match Settled::of(self, row).await? {
-            Settled::Unchanged => Ok(false),
-            Settled::Changed(row) => self.replace(read, &row).await.map(|_| true),
-            Settled::Ended => {
-                self.end(row).await?;
-                let subject = format!("{}: {}/{}", row.id(), self.bucket, row.path());
-                tracing::info!(target: crate::AUDIT, kind = R::NOUN, subject, "ended, since it cannot follow its renamed files");
-                Ok(true)
-            }
-        }
     }
 
     fn register_of(&self, row: &R) -> (Head, Vec<u8>) {

@@ -60,6 +60,9 @@ fn page(error: &Error) -> (&'static str, String) {
     let (title, advice) = match error.code {
         _ if error.reason == Some(Reason::Expired) => ("This link has expired", ASK),
         _ if error.reason == Some(Reason::Revoked) => ("This link was withdrawn", ASK),
+        _ if error.reason == Some(Reason::Suspended) => {
+            ("These files are being moved", "Try again later, or tell the person who sent the link.")
+        }
         _ if error.reason == Some(Reason::PictureSize) => {
             ("This picture size is not available", "Open the link as you received it.")
         }
