@@ -8,8 +8,8 @@ const LIMITS = [
   /passw|passcode|passphrase|^(pass|pwd|secret|pin|pincode)$/,
   /expir|ttl(s|ms|seconds)?$|until|deadline|lifetime|duration|^(exp$|valid(?!at)|not(before|after)|(start|end)s?(at|on|date|time))/,
   /^max(?!retr|attempt|size)|^limit|limit$|once$|onetime|singleuse|^(downloads|uses|views)$/,
-  /^(allowed|(ex|in)clude|require|restrict|only|private|ip)|(allow|white)list|cidr|referr?er$|^(to|user|email|recipient|group|audience|auth|prefix|domain|origin)s?$/,
-  /^(width|height|fit|quality|format|w|h|q|(re)?size|thumbnail|types|transform|image|watermark|version|versionid|ifmatch|pinned)$|^strip|^(no|disable|block)download/,
+  /^(allowed|exclude|include$|require|restrict|only|private|ip)|(allow|white)list|cidr|referr?er$|^(to|user|email|recipient|group|audience|auth|prefix|domain|origin)s?$/,
+  /^(width|height|fit|quality|format|w|h|q|resize|thumbnail|types|transform|image|watermark|version|versionid|ifmatch|pinned)$|^strip|^(no|disable|block)download/,
 ];
 /** Options that restrict if they are false. */
 const PERMISSIONS = /^(public|recursive|download$|(allow|can)(download|read))/;

@@ -14,7 +14,7 @@ import { useSource } from "./use-source.js";
 import type { UserData } from "./user-data.js";
 
 const SIGNER_OPTIONS = ["expiresIn", "window"];
-const PICTURE_OPTIONS = [...SIGNER_OPTIONS, "version", "width", "height", "fit", "quality", "format"];
+const PICTURE_OPTIONS = [...SIGNER_OPTIONS, "prefix", "download", "version", "width", "height", "fit", "quality", "format"];
 
 /** A signer for the keys under `prefix`: one call, however many components use it. Without a prefix it does nothing. */
 export function useSigner(store: BaseStore, prefix: string | null | undefined, options: UseSignerOptions = {}): SignerState {
