@@ -379,7 +379,8 @@ impl Rename {
             let target = files(model, self.target_of(path));
             let resumed = self.announced.get(&stored).filter(|it| it.has_arrived(&source, &target));
             let link = stored.link(model);
-            let file = if resumed.is_some() { &target } else { &source }.get("");
+            let is_at_target = resumed.is_some() || link.is_suspended && source.is_empty();
+            let file = if is_at_target { &target } else { &source }.get("");
             let has_content = path.1.ends_with('/')
                 || file.is_some_and(|it| link.hash.iter().all(|pin| *pin == it.shown.hash));
             let rules = stored
@@ -388,6 +389,9 @@ impl Rename {
             let has_only_copies =
                 target.iter().all(|(name, it)| source.get(name).is_some_and(|own| is_copy(own, it)));
             Refusal::Condition.unless(rules.is_none() || resumed.is_some() || has_only_copies)?;
+            let has_newcomer =
+                resumed.is_some_and(|it| source.keys().any(|name| !it.files.contains_key(name)));
+            Refusal::Condition.unless(rules.is_none() || !link.is_suspended || !has_newcomer)?;
             let was_always_empty =
                 source.is_empty() && self.announced.get(&stored).is_some_and(|it| it.files.is_empty());
             let rules = rules.filter(|_| !link.is_suspended || resumed.is_some() || was_always_empty);

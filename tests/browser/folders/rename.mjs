@@ -81,15 +81,15 @@ async function interrupt({ admin, ann, userOf }, calls, { leavesCopy }) {
   return isDone;
 }
 
-/** Shares `a/` with these files, and lets its rename to `b/` die once the first file has moved, or just before that. */
-async function abandon({ ann, userOf, configure }, root, names, { movesFirst = true } = {}) {
-  await configure({}, { prefix: "{sub}/" });
+/** Shares `a/` with these files, and lets its rename to `b/` die after `moves` files. */
+async function abandon({ ann, userOf, configure }, root, names, { moves = 1, settings = {} } = {}) {
+  await configure(settings, { prefix: "{sub}/" });
   const a = `ann/${root}/a/`;
   const b = `ann/${root}/b/`;
   await fill(ann, ...names.map((name) => a + name));
   const grant = await ann.grants.create(a, VIEWER);
   const dying = beforeMoves(userOf("ann"), async () => {
-    if (movesFirst) await ann.rename(a + names[0], b + names[0]);
+    await Promise.all(names.slice(0, moves).map((name) => ann.rename(a + name, b + name)));
     throw new Error("died");
   });
   await assert.rejects(renamePrefix(dying, a, b), { message: "died" });
@@ -118,17 +118,35 @@ export const scenarios = {
   },
 
   async "abandoned-before-any-move"(test) {
-    const { a, read } = await abandon(test, "r", ["x"], { movesFirst: false });
+    const { a, read } = await abandon(test, "r", ["x"], { moves: 0 });
     await test.ann.rename(`${a}x`, `${a}final`);
     assert.equal(await read(`${a}final`), `${a}x`);
   },
 
   async "abandoned-then-renamed-back"(test) {
-    const { a, b, read } = await abandon(test, "r", ["x"]);
+    const { a, b, read } = await abandon(test, "r", ["x", "y"]);
+    await test.ann.put(`${a}y`, "edited");
     await test.ann.put(`${b}x`, "edited");
     await assert.rejects(renamePrefix(test.ann, a, b), { code: "condition-failed", message: /back first/ });
     assert.deepEqual(await renamePrefix(test.ann, b, a), { moved: 1, remaining: 0, ...NONE_ENDED });
     assert.equal(await read(`${a}x`), "edited");
+  },
+
+  async "abandoned-then-undeleted"(test) {
+    const names = Array.from({ length: 33 }, (_, at) => `${10 + at}`);
+    const { a, read } = await abandon(test, "r", names, { moves: 33, settings: { trash: "1d" } });
+    await fill(test.ann, `${a}secret`);
+    await test.admin.trash.undelete(`${a}42`);
+    assert.equal(await read(`${a}secret`), "forbidden");
+  },
+
+  async "abandoned-twice"(test) {
+    const { a, b, read } = await abandon(test, "r", ["x"]);
+    await fill(test.ann, `${b}new`);
+    await assert.rejects(renamePrefix(beforeMoves(test.userOf("ann"), () => assert.fail("died")), b, a), { message: "died" });
+    await fill(test.ann, `${a}secret`);
+    assert.equal(await read(`${a}secret`), "forbidden");
+    await assert.rejects(renamePrefix(test.ann, a, b), { code: "condition-failed", key: `${a}secret` });
   },
 
   async "abandoned-then-target-reused"(test) {

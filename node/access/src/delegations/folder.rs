@@ -140,7 +140,7 @@ impl FolderSharing<'_> {
             let Some(mut row) = read.row.clone() else { return Ok(None) };
             let is_listed = table.is_listed(&row, key, self.prefix);
             let is_suspended = match self.settle(table, step, &row).await? {
-                Settled::Unchanged => false,
+                Settled::Unchanged | Settled::UnderWay => false,
                 Settled::Changed(row) => {
                     table.replace(&read, &row).await?;
                     continue;
@@ -193,30 +193,34 @@ impl FolderSharing<'_> {
         }
         let mut row = row.clone();
         pending.is_in_use &= self.own_grant() == Some(row.id());
-        row.set_pending(Some(pending));
+        row.set_pending(Some(pending.clone()));
         let settled = Settled::of(table, &row).await?;
-        if !self.is_moving_in(&row) {
+        if !self.is_moving_in(&row) || matches!(settled, Settled::Changed(_)) {
             return Ok(settled);
         }
-        let stays = match (&settled, step) {
-            (Settled::Unchanged, _) => true,
-            // The files return to their old path, which has no others.
-            (Settled::Suspended, Step::Announce(folder)) => {
-                let name = row.pending().and_then(|pending| pending.to.strip_prefix(self.prefix));
-                row.path().strip_prefix(folder) == name
-                    && files_at(table, &row.delegation()?.path).await?.listed.is_empty()
+        let is_suspended = matches!(settled, Settled::Suspended);
+        let name = pending.to.strip_prefix(self.prefix);
+        let leads_back = |folder| row.path().strip_prefix(folder) == name;
+        let next = match step {
+            Step::Announce(folder) if leads_back(folder) => {
+                if pending.is_returning {
+                    return Ok(Settled::Unchanged);
+                }
+                if is_suspended
+                    && pending.newcomer_in(&files_at(table, &row.delegation()?.path).await?).is_some()
+                {
+                    return Ok(settled);
+                }
+                pending.is_returning = true;
+                Some(pending)
             }
-            _ => false,
-        };
-        if stays && self.dry_run {
-            return Ok(Settled::Unchanged);
-        }
-        if stays {
+            Step::Finish(folder) if leads_back(folder) && pending.is_returning => None,
+            _ if is_suspended => return Ok(settled),
             // Its half-filled target is being deleted or renamed, so a later folder of that name is another one.
-            row.set_pending(None);
-            return Ok(Settled::Changed(row));
-        }
-        Ok(settled)
+            _ => None,
+        };
+        row.set_pending(next);
+        Ok(if self.dry_run { Settled::Unchanged } else { Settled::Changed(row) })
     }
 
     /// Whether the row is on its way from outside the prefix to files that this call removes.
@@ -276,12 +280,19 @@ impl FolderSharing<'_> {
             .map(PendingMove::departure)
             .filter(|it| it.has_arrived(&source, &target, Likeness::Content));
         sometimes!(resumed.is_some(), "a rename resumes a half-moved delegation");
-        let moved = self.moved(row, &to, if resumed.is_some() { &target } else { &source })?;
+        let is_at_target = resumed.is_some() || is_suspended && source.listed.is_empty();
+        let moved = self.moved(row, &to, if is_at_target { &target } else { &source })?;
         if moved.is_some()
             && resumed.is_none()
             && let Some(file) = source.stranger_in(&target)
         {
             return Ok(Verdict::Exposes(to + &file.name));
+        }
+        if is_suspended
+            && moved.as_ref().and(resumed.as_ref()).is_some()
+            && let Some(file) = earlier.and_then(|it| it.newcomer_in(&source))
+        {
+            return Ok(Verdict::Exposes([row.path(), &file.name].concat()));
         }
         let was_always_empty = source.listed.is_empty()
             && row.pending().is_some_and(|it| it.departure().witnesses.is_empty() && !it.to.is_empty());

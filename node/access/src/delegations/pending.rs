@@ -41,6 +41,9 @@ pub struct PendingMove {
     /// The rename or delete runs through this grant, so only its last step moves or ends it.
     #[prost(bool, tag = "8")]
     pub(super) is_in_use: bool,
+    /// The target is being renamed back, and the last step of that rename cancels this move.
+    #[prost(bool, tag = "9")]
+    pub(super) is_returning: bool,
 }
 
 /// See [`Witness`].
@@ -60,6 +63,8 @@ pub(super) enum Settled<R> {
     Changed(R),
     /// Neither path is known to hold the shared files, so the row opens nothing until a call on its folder decides.
     Suspended,
+    /// The witnesses have left, and older files remain. Those may have been undeleted into a later folder, so readers wait too.
+    UnderWay,
 }
 
 impl PendingMove {
@@ -108,6 +113,11 @@ impl PendingMove {
         Departure { witnesses: witnesses.collect(), others_unix_ms: self.others_unix_ms }
     }
 
+    /// A file at the old path whose name is not a witness's.
+    pub(super) fn newcomer_in<'a>(&self, source: &'a Files) -> Option<&'a File> {
+        source.listed.iter().find(|file| self.witnesses.iter().all(|witness| witness.name != file.name))
+    }
+
     /// The row after the move.
     pub(super) fn applied_to<R: Row>(&self, mut row: R) -> R {
         row.set_path(self.to.clone());
@@ -126,7 +136,9 @@ impl<R: Row> Settled<R> {
         let departure = pending.departure();
         let path = row.delegation()?.path;
         let source = files_at(table, &path).await?;
-        let has_left = departure.has_left(&source);
+        let have_all_left = departure.has_left(&source);
+        let witnessed = Departure { others_unix_ms: None, ..departure.clone() };
+        let has_left = if pending.is_in_use { have_all_left } else { witnessed.has_left(&source) };
         // The call still needs its own grant, unless the old name is in use again.
         let is_needed = pending.is_in_use && source.listed.is_empty();
         if !is_abandoned && (!has_left || is_needed) {
@@ -139,7 +151,7 @@ impl<R: Row> Settled<R> {
         }
         if has_left && !was_never_begun(table, pending, age_ms).await? {
             sometimes!("a delegation waits for its unfinished rename");
-            return Ok(Self::Suspended);
+            return Ok(if have_all_left { Self::Suspended } else { Self::UnderWay });
         }
         if is_abandoned && !departure.has_arrived(&source, &target, Likeness::Content) {
             let mut row = row.clone();

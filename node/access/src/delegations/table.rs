@@ -122,7 +122,7 @@ impl<R: Row> Table<R> {
             let Some(row) = read.row.as_ref().filter(|row| row.pending().is_some()) else { return Ok(read) };
             match Box::pin(Settled::of(self, row)).await.map_err(as_unavailable)? {
                 Settled::Unchanged => return Ok(read),
-                Settled::Suspended => return Ok(Read { is_suspended: true, ..read }),
+                Settled::Suspended | Settled::UnderWay => return Ok(Read { is_suspended: true, ..read }),
                 Settled::Changed(row) => Box::pin(self.replace(&read, &row)).await.map_err(as_unavailable)?,
             };
         }

@@ -19,8 +19,8 @@ const CHECKED_FILES: Limit = Limit::new("files in a check of a rename", 500, 1);
 const MOVED_FILES: Limit = Limit::new("files in a step of a rename", WITNESSES_MAX, 1);
 const EXPOSES: Error = Error::new(
     Code::ConditionFailed(None),
-    "a grant or share link of the old folder could open files that the new one has already, such as this: choose an \
-     empty folder, or revoke it. If an interrupted rename has moved the file there, rename the new folder back first",
+    "a moved grant or share link could open files that it does not open now, such as this: move them away, or \
+     revoke it. If an interrupted rename has moved the file, rename the new folder back first",
 );
 
 /// One request of a rename.
