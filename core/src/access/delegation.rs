@@ -6,9 +6,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{
-    Action, Authority, BucketPolicy, Caller, Claims, Link, Recipient, Role, Rule, Verb, View, decide,
+    Action, Authority, BucketPolicy, Caller, Claims, Link, Permit, Recipient, Role, Rule, Verb, View, decide,
 };
 use crate::hash_tree::Hash;
+
+/// A media type that no list of types matches.
+const UNLISTED_TYPE: &str = ",";
 
 /// The id of each rule that covered a path for a delegation's maker, with the length of the expanded prefix.
 pub type LentRules = Vec<(u64, usize)>;
@@ -188,18 +191,34 @@ impl Delegation {
         if !self.stands(policy) {
             return Backing::Nothing;
         }
-        let delegation = Arc::new(self.clone());
-        let holder = if self.is_grant() {
-            Caller::User { issuer: String::new(), claims: Claims::new(), grant: Some(delegation) }
-        } else {
-            Caller::Link(Link { delegation, grant: None })
-        };
-        self.backing_for(policy, &holder, self.verbs.iter().copied())
+        self.backing_for(policy, &self.holder(), self.verbs.iter().copied())
     }
 
     /// The objects at its path on which `caller` could do all that it allows.
     pub fn held_by(&self, policy: &BucketPolicy, caller: &Caller) -> Backing {
         self.backing_for(policy, caller, self.verbs.iter().copied().filter(|verb| *verb != Verb::Share))
+    }
+
+    /// Whether `caller` could itself make every put that the delegation allows, whatever its type and size, under as large a quota.
+    pub fn is_within_limits_of(&self, policy: &BucketPolicy, caller: &Caller) -> bool {
+        let holder = self.holder();
+        let quota_of = |permit: Permit| permit.quota.map_or(u64::MAX, |(bytes, _)| bytes);
+        let is_within = |put: Action<'_>| match decide(policy, &holder, &put) {
+            Ok(lent) => decide(policy, caller, &put).is_ok_and(|own| quota_of(own) >= quota_of(lent)),
+            Err(_) => true,
+        };
+        let lent = policy.rules.iter().filter(|rule| self.lends(rule).is_some()).map(|rule| &rule.limits);
+        // The largest put of each listed type stands for the smaller ones, and a pattern such as `image/*` for its members.
+        lent.chain([&policy.limits]).all(|limits| {
+            let size = limits.max_size.into_iter().chain(policy.limits.max_size).min().unwrap_or(u64::MAX);
+            let listed = limits.types.iter().chain(&policy.limits.types).map(String::as_str);
+            listed.chain([UNLISTED_TYPE]).all(|content_type| {
+                [Verb::Create, Verb::Replace].into_iter().all(|verb| {
+                    let put = Action::new(&self.bucket, self.path.as_str(), verb);
+                    is_within(Action { size, content_type: Some(content_type), ..put })
+                })
+            })
+        })
     }
 
     /// The delegation as `maker` would make it at `path`. Ask [`Self::backing`] whether the maker could.
@@ -229,6 +248,16 @@ impl Delegation {
             return None;
         }
         self.rules.iter().flatten().find(|(id, _)| *id == rule.id).map(|(_, prefix)| *prefix)
+    }
+
+    /// A caller who has nothing but the delegation.
+    fn holder(&self) -> Caller {
+        let delegation = Arc::new(self.clone());
+        if self.is_grant() {
+            Caller::User { issuer: String::new(), claims: Claims::new(), grant: Some(delegation) }
+        } else {
+            Caller::Link(Link { delegation, grant: None })
+        }
     }
 
     fn backing_for(

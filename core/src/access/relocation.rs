@@ -7,13 +7,30 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Backing, Delegation};
+use super::{Action, Backing, BucketPolicy, Caller, Delegation, Verb, decide};
 use crate::attribute::Attribute;
 use crate::record::Object;
 use crate::term::Version;
 
 /// The files that a departure remembers. A rename moves no more at once, in key order, so the first to arrive is among them.
 pub const WITNESSES_MAX: usize = 32;
+
+/// A rename's request to move one delegation.
+#[derive(Clone, Copy, Debug)]
+pub struct Move<'a> {
+    /// The bucket's present settings.
+    pub policy: &'a BucketPolicy,
+    /// The delegation as it is stored.
+    pub old: &'a Delegation,
+    /// The delegation as its maker would make it at the new path.
+    pub new: &'a Delegation,
+    /// The maker, spelled as an object's owner.
+    pub maker: &'a str,
+    /// The caller who renames the folder.
+    pub mover: &'a Caller,
+    /// The mover, spelled as an object's owner.
+    pub mover_as_owner: Option<&'a str>,
+}
 
 /// One file at a path.
 #[derive(Clone, Debug)]
@@ -64,6 +81,31 @@ pub enum Likeness {
     Content,
 }
 
+impl Move<'_> {
+    /// Whether the delegation may follow these files. Otherwise it ends.
+    pub fn is_allowed(&self, files: &Files) -> bool {
+        let Self { policy, old, new, maker, mover, mover_as_owner } = *self;
+        // The rules of the new path must not revive access that was withdrawn at the old one.
+        let still_works = files.are_within(old, old.backing(policy), Some(maker));
+        let is_within_maker = files.are_within(new, new.backing(policy), Some(maker));
+        // Otherwise a recipient could point a delegation at files that only its maker may reach.
+        let is_within_mover = files.are_within(new, new.held_by(policy, mover), mover_as_owner);
+        still_works && is_within_maker && is_within_mover && self.keeps_limits()
+    }
+
+    /// Whether the move lifts none of the mover's limits on types, sizes and quotas. Somebody else's grant may stay wider than the
+    /// mover's rule while it stays under that rule, as an administrator's grant in a user's folder does.
+    fn keeps_limits(&self) -> bool {
+        let permit_at = |delegation: &Delegation| {
+            let create = Action::new(&delegation.bucket, delegation.path.as_str(), Verb::Create);
+            decide(self.policy, self.mover, &create)
+        };
+        let stays_under_rule = permit_at(self.old) == permit_at(self.new);
+        let is_for_others = !self.old.is_for(self.policy, self.mover);
+        stays_under_rule && is_for_others || self.new.is_within_limits_of(self.policy, self.mover)
+    }
+}
+
 impl File {
     /// Whether a rename may replace `other` with this file without losing anything.
     pub fn has_copy_in(&self, other: &Self) -> bool {
@@ -95,7 +137,7 @@ impl Files {
     }
 
     /// Whether `owner`, whose rights reach so far, could make the delegation for these files once they have moved.
-    pub fn are_within(&self, delegation: &Delegation, backing: Backing, owner: Option<&str>) -> bool {
+    fn are_within(&self, delegation: &Delegation, backing: Backing, owner: Option<&str>) -> bool {
         if delegation.path.is_folder() {
             return backing == Backing::All;
         }
@@ -137,13 +179,20 @@ impl Departure {
             && arrived.eq(self.witnesses.iter().map(|own| own.content))
     }
 
-    /// Whether the old path shows none of its files any more. It may hold later ones.
+    /// Whether no witness is unchanged at the old path. Only a version proves that: an undeleted file has its content and date again.
     pub fn has_left(&self, source: &Files) -> bool {
-        let is_original = |file: &File| {
-            self.witnesses.contains(&file.witness())
-                || self.others_unix_ms.is_some_and(|unix_ms| file.object.modified_unix_ms <= unix_ms)
-        };
-        !source.listed.iter().any(is_original)
+        !source.listed.iter().any(|file| self.witnesses.contains(&file.witness()))
+    }
+
+    /// Whether the old path shows only files that were written before the departure, or none.
+    pub fn has_no_later_file(&self, source: &Files) -> bool {
+        source.listed.iter().all(|file| self.is_earlier(file))
+    }
+
+    /// A file at the old path that was not there at the departure. It may belong to a later folder of that name.
+    pub fn newcomer_in<'a>(&self, source: &'a Files) -> Option<&'a File> {
+        let is_witness = |file: &File| self.witnesses.iter().any(|witness| witness.name == file.name);
+        source.listed.iter().find(|file| !is_witness(file) && !self.is_earlier(file))
     }
 
     /// Whether one of its files has moved. From then on the new path is a part of the shared folder.
@@ -156,5 +205,9 @@ impl Departure {
                 Likeness::Content => file.content == witness.content,
             })
         })
+    }
+
+    fn is_earlier(&self, file: &File) -> bool {
+        self.others_unix_ms.is_some_and(|unix_ms| file.object.modified_unix_ms <= unix_ms)
     }
 }

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use holdfast_proto::v1;
 
 use super::model::{Model, Name};
-use super::rights::{Link, Role, USERS, Who};
-use super::settings::{Audience, Rule};
-use super::stack::Item;
+use super::rights::{Link, Role, USERS, Who, within};
+use super::settings::{Audience, BOUND, Rule, TYPES};
+use super::stack::{Item, Shown};
 use super::turn::Turn;
 use super::{Checked, reads};
+use crate::fired::fire;
 
 /// A place among the model's links or loans.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -119,26 +120,91 @@ impl Stored {
             known.filter_map(|rule| Some((rule.audience.clone(), maker.covered_by(&rule.audience)?))),
         );
         rules.extend(link.rules.iter().flatten().filter(|(_, prefix)| path.1.starts_with(prefix)).cloned());
-        let owns = |role| {
-            file.is_some_and(|file| file.shown.owner.is_some() && file.shown.owner == model.owner(role))
+        let is_in_scope = verbs.iter().all(|verb| maker.is_in_scope(verb));
+        let rules = (!is_in_scope).then_some(rules);
+        let caller_has = |verb: &&str| {
+            model.rights(who, path).to(verb).is_ok_and(|it| it.only.is_none() || owns(model, who.role, file))
         };
-        let is_lent = |rule: &&Rule| match self {
-            _ if !rules.iter().any(|(audience, _)| *audience == rule.audience) => false,
-            Self::Link(_) => !rule.owner || owns(link.maker),
+        let holds = self.is_backed(model, path, &rules, verbs, file) && verbs[1..].iter().all(caller_has);
+        holds.then_some(rules)
+    }
+
+    /// Its rules at `path`, if a rename by the caller takes it there.
+    pub(super) fn moved(self, model: &Model, who: Who, path: Name, file: Option<&Item>) -> Option<Rules> {
+        let link = self.link(model);
+        let rules = self.remade(model, who, path, &link.verbs, file)?;
+        let still_works = self.is_backed(model, self.path(model), &link.rules, &link.verbs, file);
+        let [before, after] = [self.path(model), path]
+            .map(|path| model.rights(who, path).to("create").ok().map(|it| (it.rule, it.through)));
+        let is_recipient = matches!(self, Self::Loan(at) if model.loans[at].is_for(model, who.role));
+        let keeps_limits = !link.verbs.contains(&"create")
+            || before == after && !is_recipient
+            || self.is_within_limits(model, who, path, &rules);
+        fire("a move would revive withdrawn access", (!still_works).into());
+        fire("a move would lift its caller's limits", (!keeps_limits).into());
+        (still_works && keeps_limits).then_some(rules)
+    }
+
+    /// Whether the caller could make every put that an editor's grant with these rules allows at `path`, under as large a quota.
+    pub(super) fn is_within_limits(self, model: &Model, who: Who, path: Name, rules: &Rules) -> bool {
+        let settings = model.settings(path.0);
+        let anybody = model.rights(Who { role: Role::Anonymous, ..Who::ADMIN }, path);
+        let is_within = |verb: &str, put: &Shown| {
+            if anybody.to_write(verb, put).is_ok() || within(&settings.limits, put).is_err() {
+                return true;
+            }
+            let allowing = settings.allow.iter().filter(|rule| {
+                self.lends(model, rules, rule, None)
+                    && rule.verbs.contains(&verb)
+                    && within(&rule.limits, put).is_ok()
+            });
+            let quotas = allowing.map(|rule| rule.limits.quota.unwrap_or(u64::MAX));
+            let Some(lent) = quotas.chain(rules.is_none().then_some(u64::MAX)).max() else { return true };
+            let own = model.rights(who, path).to_write(verb, put);
+            own.is_ok_and(|own| own.quota.is_none_or(|(bytes, _)| bytes >= lent))
+        };
+        TYPES.into_iter().all(|content_type| {
+            [BOUND, BOUND + 1].into_iter().all(|size| {
+                let put = Shown { size, content_type: content_type.into(), ..Shown::default() };
+                is_within("create", &put) && is_within("replace", &put)
+            })
+        })
+    }
+
+    /// Whether these rules give it all of `verbs` at `path`.
+    fn is_backed(
+        self,
+        model: &Model,
+        path: Name,
+        rules: &Rules,
+        verbs: &[&str],
+        file: Option<&Item>,
+    ) -> bool {
+        let anybody = model.rights(Who { role: Role::Anonymous, ..Who::ADMIN }, path);
+        let allow = model.settings(path.0).allow.iter();
+        let lent = Vec::from_iter(allow.filter(|rule| self.lends(model, rules, rule, file)));
+        rules.is_none()
+            || verbs.iter().all(|verb| {
+                // A link uses only the rules that it rests on, even those for anybody.
+                let is_public =
+                    anybody.to(verb).is_ok_and(|it| it.rule.is_none() || matches!(self, Self::Loan(_)));
+                is_public || lent.iter().any(|rule| rule.verbs.contains(verb))
+            })
+    }
+
+    fn lends(self, model: &Model, rules: &Rules, rule: &Rule, file: Option<&Item>) -> bool {
+        match self {
+            _ if !rules.iter().flatten().any(|(audience, _)| *audience == rule.audience) => false,
+            Self::Link(_) => !rule.owner || owns(model, self.link(model).maker, file),
             Self::Loan(_) => {
                 !rule.owner && (rule.audience.claims.is_empty() || rule.verbs.contains(&"grant"))
             }
-        };
-        let anybody = model.rights(Who { role: Role::Anonymous, ..Who::ADMIN }, path);
-        let by_rules = |verb: &&str| {
-            anybody.to(verb).is_ok() || allow.iter().filter(is_lent).any(|rule| rule.verbs.contains(verb))
-        };
-        let is_in_scope = verbs.iter().all(|verb| maker.is_in_scope(verb));
-        let caller_has = |verb: &&str| {
-            model.rights(who, path).to(verb).is_ok_and(|it| it.only.is_none() || owns(who.role))
-        };
-        let holds = (is_in_scope || verbs.iter().all(by_rules)) && verbs[1..].iter().all(caller_has);
-        holds.then(|| (!is_in_scope).then_some(rules))
+        }
+    }
+
+    /// Whether it has ended with its folder, and only lets its recipient finish that delete.
+    pub(super) fn is_ending(self, model: &Model) -> bool {
+        !self.link(model).verbs.contains(&"read")
     }
 
     pub(super) fn link(self, model: &Model) -> &Link {
@@ -159,6 +225,10 @@ impl Stored {
             }
         }
     }
+}
+
+fn owns(model: &Model, role: Role, file: Option<&Item>) -> bool {
+    file.is_some_and(|file| file.shown.owner.is_some() && file.shown.owner == model.owner(role))
 }
 
 /// The ended delegations as [`Stored::reported`] names them.

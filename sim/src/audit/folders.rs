@@ -44,17 +44,17 @@ pub(super) async fn delete_folder(turn: &mut Turn<'_>) -> Checked {
     let folder = file.parent();
     share_around(turn).await?;
     let shared = Stored::under(&turn.audit.model, folder);
-    let model = &turn.audit.model;
-    let may_end = |it: &Stored| {
-        model
-            .rights(who, folder)
-            .to_all("list")
-            .and(model.rights(who, it.path(model)).to_all("delete"))
-            .is_ok()
-    };
-    let own = shared.iter().copied().find(|it| it.is_used_by(who)).filter(may_end);
-    let mut noted = own.map(|own| files(model, own.path(model)));
     let kept = unshare(turn, who, folder).await?;
+    // The grant through which the delete runs, and its files at the latest step.
+    let note = |model: &Model| {
+        let own = Stored::under(model, folder).into_iter().find(|it| it.is_ending(model))?;
+        Some((own, files(model, own.path(model))))
+    };
+    let mut noted = note(&turn.audit.model);
+    if noted.is_some() {
+        delegations::verify(turn, &shared, &[file]).await?;
+        turn.who = who;
+    }
     if !turn.random.one_in(3) {
         for name in files(&turn.audit.model, folder).into_keys() {
             turn.name = folder.join(name);
@@ -62,11 +62,11 @@ pub(super) async fn delete_folder(turn: &mut Turn<'_>) -> Checked {
         }
         if kept > 0 && turn.random.one_in(2) {
             unshare(turn, who, folder).await?;
-            noted = own.map(|own| files(&turn.audit.model, own.path(&turn.audit.model)));
+            noted = note(&turn.audit.model);
         }
         put_as_admin(turn, file).await?;
     }
-    let Some((own, noted)) = own.zip(noted) else { return delegations::verify(turn, &shared, &[file]).await };
+    let Some((own, noted)) = noted else { return delegations::verify(turn, &shared, &[file]).await };
     let model = &mut turn.audit.model;
     let source = files(model, own.path(model));
     own.set_suspended(model, !source.is_empty() && Announced { files: noted, rules: None }.has_left(&source));
@@ -186,12 +186,12 @@ async fn unshare(turn: &mut Turn<'_>, who: Who, prefix: Name) -> Result<u64, Str
     let may_delete = |it: &Stored| model.rights(who, it.path(model)).to("delete").is_ok();
     ending.retain(|it| allowed.is_ok() && (may_delete(it) || it.reported(model, who).is_some()));
     let known = ending.len();
-    ending.retain(may_delete);
-    ending.retain(|it| {
-        let right = model.rights(who, it.path(model)).to("delete").unwrap_or_default();
-        let is_needed = it.is_used_by(who) && right.only.is_none() && !files(model, prefix).is_empty();
-        !is_needed && files(model, it.path(model)).values().all(|file| right.covers(&file.shown).is_ok())
-    });
+    ending.retain(|it| it.is_ending(model) || may_end(model, who, prefix, *it));
+    let is_needed = |it: &mut Stored| it.is_used_by(who) && !files(model, prefix).is_empty();
+    if let Some(Stored::Loan(at)) = Vec::from_iter(ending.extract_if(.., is_needed)).pop() {
+        fire("a grant outlasts its end for a delete", 1);
+        model.loans[at].link.verbs.retain(|verb| ["grant", "list", "delete"].contains(verb));
+    }
     let kept = (known - ending.len()) as u64;
     let expected = Vec::from_iter(ending.iter().map(|it| it.reported(model, who)));
     ending.iter().for_each(|it| it.end(model));
@@ -212,6 +212,18 @@ async fn unshare(turn: &mut Turn<'_>, who: Who, prefix: Name) -> Result<u64, Str
             turn.expect("kept", Ok(kept), Ok(really_kept))?;
             return expect_ended(turn, expected, ended).map(|()| kept);
         }
+    }
+}
+
+/// Whether the caller may delete all of a delegation's files. Under `owner = true`, one without files follows the prefix.
+fn may_end(model: &Model, who: Who, prefix: Name, stored: Stored) -> bool {
+    let Ok(right) = model.rights(who, stored.path(model)).to("delete") else { return false };
+    let owns =
+        |files: Files| !files.is_empty() && files.values().all(|file| right.covers(&file.shown).is_ok());
+    match files(model, stored.path(model)) {
+        _ if right.only.is_none() => true,
+        own if !own.is_empty() => owns(own),
+        _ => stored.reported(model, who).is_some() || owns(files(model, prefix)),
     }
 }
 
@@ -374,6 +386,9 @@ impl Rename {
     fn plan(&self, model: &Model) -> Result<BTreeMap<Stored, Announced>, Refusal> {
         let mut planned = BTreeMap::new();
         for stored in Stored::under(model, self.from) {
+            if !self.announced.contains_key(&stored) && !may_end(model, self.who, self.from, stored) {
+                continue;
+            }
             let path = stored.path(model);
             let source = files(model, path);
             let target = files(model, self.target_of(path));
@@ -383,9 +398,7 @@ impl Rename {
             let file = if is_at_target { &target } else { &source }.get("");
             let has_content = path.1.ends_with('/')
                 || file.is_some_and(|it| link.hash.iter().all(|pin| *pin == it.shown.hash));
-            let rules = stored
-                .remade(model, self.who, self.target_of(path), &link.verbs, file)
-                .filter(|_| has_content);
+            let rules = stored.moved(model, self.who, self.target_of(path), file).filter(|_| has_content);
             let has_only_copies =
                 target.iter().all(|(name, it)| source.get(name).is_some_and(|own| is_copy(own, it)));
             Refusal::Condition.unless(rules.is_none() || resumed.is_some() || has_only_copies)?;

@@ -187,9 +187,11 @@ async fn change_role(
     let rights = model.rights(who, loan.path);
     let holds_grant = rights.to_all("grant").is_ok();
     let rules = if edits {
+        let is_named = loan.is_for(model, who.role) && !matches!(loan.to, Some(Recipient::Group { .. }));
         Stored::Loan(at)
             .remade(model, who, loan.path, &verbs, None)
-            .filter(|_| holds_grant && loan.link.hash.is_none())
+            .filter(|rules| Stored::Loan(at).is_within_limits(model, who, loan.path, rules))
+            .filter(|_| holds_grant && loan.link.hash.is_none() && !is_named)
     } else {
         (holds_grant || loan.link.maker == who.role).then(|| loan.link.rules.clone())
     };

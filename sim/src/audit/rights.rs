@@ -71,6 +71,8 @@ pub(super) struct Grant {
     /// Only the objects of this owner. `Some(None)`: nobody's.
     pub(super) only: Option<Option<String>>,
     pub(super) quota: Option<(u64, String)>,
+    /// The place of the rule that allows it. `None`: it needs none.
+    pub(super) rule: Option<usize>,
     /// The place of the grant that lends it, and the only body that this reads.
     pub(super) through: Option<usize>,
     pub(super) hash: Option<String>,
@@ -258,12 +260,14 @@ impl<'a> Rights<'a> {
         covers: impl Fn(&Rule) -> Option<String>,
     ) -> Result<Grant, Denial> {
         let (mut grants, mut denial) = (Vec::new(), Denial::NoGrant);
-        for rule in self.model.settings(self.name.0).allow.iter().filter(|rule| rule.verbs.contains(&verb)) {
+        let rules = self.model.settings(self.name.0).allow.iter().enumerate();
+        for (at, rule) in rules.filter(|(_, rule)| rule.verbs.contains(&verb)) {
             let Some(prefix) = covers(rule) else { continue };
             let only = (rule.owner && verb != "create").then(|| self.model.owner(self.who.role));
             match within(&rule.limits, new) {
                 Ok(()) => grants.push(Grant {
                     only,
+                    rule: Some(at),
                     quota: rule.limits.quota.map(|limit| (limit, prefix)),
                     ..Grant::default()
                 }),
@@ -279,7 +283,7 @@ impl<'a> Rights<'a> {
     }
 }
 
-fn within(limits: &Limits, new: &Shown) -> Result<(), Denial> {
+pub(super) fn within(limits: &Limits, new: &Shown) -> Result<(), Denial> {
     if !new.content_type.is_empty()
         && limits.types.iter().any(|only| !new.content_type.starts_with(only.trim_end_matches('*')))
     {

@@ -6,6 +6,7 @@ import { SecuredNode } from "../../harness/secured-node.mjs";
 import { binary } from "../../harness/settings.mjs";
 import * as deletes from "./delete.mjs";
 import * as rename from "./rename.mjs";
+import * as rights from "./rename-rights.mjs";
 import * as zip from "./zip.mjs";
 
 const RED_TEAM = ["ann", "cat"];
@@ -23,4 +24,4 @@ describeScenarios("folders", async (shared) => {
     };
     return { node, admin, configure, userOf, ann: userOf("ann") };
   };
-}, { ...zip.scenarios, ...rename.scenarios, ...deletes.scenarios });
+}, { ...zip.scenarios, ...rename.scenarios, ...rights.scenarios, ...deletes.scenarios });

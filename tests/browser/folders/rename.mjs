@@ -134,10 +134,30 @@ export const scenarios = {
 
   async "abandoned-then-undeleted"(test) {
     const names = Array.from({ length: 33 }, (_, at) => `${10 + at}`);
-    const { a, read } = await abandon(test, "r", names, { moves: 33, settings: { trash: "1d" } });
-    await fill(test.ann, `${a}secret`);
-    await test.admin.trash.undelete(`${a}42`);
-    assert.equal(await read(`${a}secret`), "forbidden");
+    const calls = {
+      repeated: (a, b) => assert.rejects(renamePrefix(test.ann, a, b), { code: "condition-failed", key: `${a}secret` }),
+      deleted: (_, b) => test.ann.deletePrefix(b),
+      onwards: (_, b) => renamePrefix(test.ann, b, "ann/onwards/c/"),
+      aside: (a) => renamePrefix(test.ann, a, "ann/aside/c/"),
+    };
+    for (const [root, call] of Object.entries(calls)) {
+      const { a, b, read } = await abandon(test, root, names, { moves: 33, settings: { trash: "1d" } });
+      await fill(test.ann, `${a}secret`);
+      await test.admin.trash.undelete(`${a}42`);
+      assert.equal(await read(`${a}secret`), "forbidden");
+      await call(a, b);
+      for (const folder of [a, b, `ann/${root}/c/`]) assert.equal(await read(`${folder}secret`), "forbidden", root);
+    }
+  },
+
+  async "abandoned-large-then-continued"(test) {
+    const names = Array.from({ length: 40 }, (_, at) => `${10 + at}`);
+    for (const root of ["repeated", "undone"]) {
+      const { a, b, read } = await abandon(test, root, names, { moves: 35 });
+      const [from, to] = root === "repeated" ? [a, b] : [b, a];
+      assert.deepEqual((await renamePrefix(test.ann, from, to)).endedGrants, []);
+      assert.deepEqual([await read(`${to}10`), await read(`${to}49`)], [`${a}10`, `${a}49`]);
+    }
   },
 
   async "abandoned-twice"(test) {

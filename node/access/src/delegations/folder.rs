@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use futures_util::future::{try_join, try_join_all};
-use holdfast_core::access::relocation::{Departure, Files, Likeness};
-use holdfast_core::access::{Action, Backing, BucketPolicy, Caller, Delegation, Path, Verb};
+use holdfast_core::access::relocation::{Departure, Files, Likeness, Move};
+use holdfast_core::access::{BucketPolicy, Caller, Delegation, Path};
 use holdfast_core::error::Error;
 use holdfast_core::ids::{BucketName, ObjectKey};
 use holdfast_core::limit::Limit;
@@ -14,8 +14,9 @@ use holdfast_core::sometimes;
 use holdfast_proto::v1;
 use node_settings::document::Snapshot;
 
+use super::control::Control;
 use super::maker::remake;
-use super::pending::{FILES_MAX, PendingMove, Settled, files_at, list_files};
+use super::pending::{PendingMove, Settled, files_at, list_files};
 use super::{Row, StoredGrant, StoredLink, Table, index};
 use crate::authorizer::Authorizer;
 use crate::context::RequestContext;
@@ -23,8 +24,8 @@ use crate::signer::check_level_5;
 
 /// The rows of each kind in one step. Each may need two listings.
 const STEP_ROWS: Limit = Limit::new("delegations in a step of a folder", 16, 1);
-/// Under `owner = true`, the owners of about 5,000 files are checked. The sharing of a larger folder ends after its files.
-const OWNER_PAGES_MAX: usize = 40;
+/// The time that a delete has, once it has ended the grant through which it runs.
+const DELETE_MS_MAX: u64 = 3_600_000;
 
 /// One caller's view of the delegations under a prefix. The caller may list that prefix.
 pub struct FolderSharing<'a> {
@@ -75,7 +76,7 @@ pub struct Report {
 enum Verdict {
     Skip,
     Keep,
-    /// The delete needs this grant. The note keeps it from opening a later folder, should the client die.
+    /// The delete needs this grant. The note leaves it `list` and `delete`, and keeps it from a later folder, should the client die.
     KeepUntilDeleted(PendingMove),
     Exposes(String),
     Announce(PendingMove),
@@ -139,8 +140,10 @@ impl FolderSharing<'_> {
             let read = table.read(index::id_in(key)).await?;
             let Some(mut row) = read.row.clone() else { return Ok(None) };
             let is_listed = table.is_listed(&row, key, self.prefix);
-            let is_suspended = match self.settle(table, step, &row).await? {
-                Settled::Unchanged | Settled::UnderWay => false,
+            let is_controlled = self.control().covers(table, &row).await?;
+            let is_moving_in = is_controlled && !row.path().starts_with(self.prefix);
+            let is_suspended = match self.settle(table, step, &row, is_moving_in).await? {
+                Settled::Unchanged => false,
                 Settled::Changed(row) => {
                     table.replace(&read, &row).await?;
                     continue;
@@ -148,9 +151,13 @@ impl FolderSharing<'_> {
                 Settled::Suspended => true,
             };
             let verdict = match step {
-                _ if is_suspended && self.is_moving_in(&row) => Verdict::End,
+                _ if is_suspended && is_moving_in => Verdict::End,
                 _ if !is_listed => return Ok(None),
-                Step::End => self.judge_end(table, &row).await?,
+                Step::End if is_controlled => self.judge_end(table, &row).await?,
+                Step::End if self.control().concerns(&row) => Verdict::Keep,
+                Step::End => Verdict::Skip,
+                _ if !is_controlled => Verdict::Skip,
+                _ if row.pending().is_some_and(PendingMove::is_delete) => Verdict::End,
                 Step::Announce(to) => {
                     let sides = Sides { is_suspended, ..self.sides(table, &row, to).await? };
                     self.judge_announcement(&row, self.announced(&row, step), sides)?
@@ -168,6 +175,7 @@ impl FolderSharing<'_> {
                     table.replace(&read, &row).await?
                 }
                 Verdict::KeepUntilDeleted(pending) => {
+                    row.expire_by(self.now_unix_ms() + DELETE_MS_MAX);
                     row.set_pending(Some(pending.clone()));
                     table.replace(&read, &row).await?
                 }
@@ -184,8 +192,14 @@ impl FolderSharing<'_> {
         }
     }
 
-    /// What an earlier announcement has made of the row.
-    async fn settle<R: Row>(&self, table: &Table<R>, step: Step<'_>, row: &R) -> Result<Settled<R>, Error> {
+    /// What an earlier announcement has made of the row. `is_moving_in`: it is on its way to files that this call removes.
+    async fn settle<R: Row>(
+        &self,
+        table: &Table<R>,
+        step: Step<'_>,
+        row: &R,
+        is_moving_in: bool,
+    ) -> Result<Settled<R>, Error> {
         let Some(mut pending) = row.pending().cloned() else { return Ok(Settled::Unchanged) };
         // The last step of that very rename knows more than other readers.
         if matches!(step, Step::Finish(_)) && self.announced(row, step).is_some() {
@@ -195,7 +209,7 @@ impl FolderSharing<'_> {
         pending.is_in_use &= self.own_grant() == Some(row.id());
         row.set_pending(Some(pending.clone()));
         let settled = Settled::of(table, &row).await?;
-        if !self.is_moving_in(&row) || matches!(settled, Settled::Changed(_)) {
+        if !is_moving_in || matches!(settled, Settled::Changed(_)) {
             return Ok(settled);
         }
         let is_suspended = matches!(settled, Settled::Suspended);
@@ -206,9 +220,8 @@ impl FolderSharing<'_> {
                 if pending.is_returning {
                     return Ok(Settled::Unchanged);
                 }
-                if is_suspended
-                    && pending.newcomer_in(&files_at(table, &row.delegation()?.path).await?).is_some()
-                {
+                let source = files_at(table, &row.delegation()?.path).await?;
+                if is_suspended && pending.departure().newcomer_in(&source).is_some() {
                     return Ok(settled);
                 }
                 pending.is_returning = true;
@@ -223,50 +236,17 @@ impl FolderSharing<'_> {
         Ok(if self.dry_run { Settled::Unchanged } else { Settled::Changed(row) })
     }
 
-    /// Whether the row is on its way from outside the prefix to files that this call removes.
-    fn is_moving_in(&self, row: &impl Row) -> bool {
-        let is_removed =
-            |to: &str| to.starts_with(self.prefix) && self.right_to(Verb::Delete, to) != Backing::Nothing;
-        !row.path().starts_with(self.prefix) && row.pending().is_some_and(|pending| is_removed(&pending.to))
-    }
-
-    /// Whether the caller is known to own every file at the path.
-    async fn owns_all<R: Row>(&self, table: &Table<R>, path: &Path) -> Result<bool, Error> {
-        let mut files = files_at(table, path).await?;
-        for _ in 0..OWNER_PAGES_MAX {
-            let has_more = std::mem::take(&mut files.has_more);
-            let is_owned = files.belong_to(self.context.principal.owner());
-            if !is_owned || !has_more {
-                return Ok(is_owned);
-            }
-            let after = files.listed.last().map(|file| &*file.name);
-            files =
-                list_files(&*table.backend, self.bucket, path.as_str(), after, 2 * FILES_MAX, table.deadline)
-                    .await?;
-        }
-        Ok(false)
-    }
-
     async fn judge_end<R: Row>(&self, table: &Table<R>, row: &R) -> Result<Verdict, Error> {
-        let may_end = match self.right_to(Verb::Delete, row.path()) {
-            Backing::Nothing if self.may_list(row) => false,
-            Backing::Nothing => return Ok(Verdict::Skip),
-            Backing::OwnObjects => self.owns_all(table, &row.delegation()?.path).await?,
-            Backing::All if self.own_grant() == Some(row.id()) && !self.dry_run => {
-                let first =
-                    list_files(&*table.backend, self.bucket, self.prefix, None, 1, table.deadline).await?;
-                if first.listed.is_empty() {
-                    return Ok(Verdict::End);
-                }
-                let departure =
-                    Departure::new(&files_at(table, &row.delegation()?.path).await?, self.now_unix_ms());
-                let mut pending = PendingMove::new(String::new(), &departure, None, self.now_unix_ms());
-                pending.is_in_use = true;
-                return Ok(Verdict::KeepUntilDeleted(pending));
-            }
-            Backing::All => true,
-        };
-        Ok(if may_end { Verdict::End } else { Verdict::Keep })
+        if self.own_grant() != Some(row.id()) || self.dry_run {
+            return Ok(Verdict::End);
+        }
+        let first = list_files(&*table.backend, self.bucket, self.prefix, None, 1, table.deadline).await?;
+        if first.listed.is_empty() {
+            return Ok(Verdict::End);
+        }
+        let departure = Departure::new(&files_at(table, &row.delegation()?.path).await?, self.now_unix_ms());
+        let pending = PendingMove::new(String::new(), &departure, None, self.now_unix_ms());
+        Ok(Verdict::KeepUntilDeleted(self.signed(row, pending)))
     }
 
     fn judge_announcement<R: Row>(
@@ -289,20 +269,26 @@ impl FolderSharing<'_> {
             return Ok(Verdict::Exposes(to + &file.name));
         }
         if is_suspended
-            && moved.as_ref().and(resumed.as_ref()).is_some()
-            && let Some(file) = earlier.and_then(|it| it.newcomer_in(&source))
+            && let Some(departure) = moved.as_ref().and(resumed.as_ref())
+            && let Some(file) = departure.newcomer_in(&source)
         {
             return Ok(Verdict::Exposes([row.path(), &file.name].concat()));
         }
-        let was_always_empty = source.listed.is_empty()
-            && row.pending().is_some_and(|it| it.departure().witnesses.is_empty() && !it.to.is_empty());
+        let was_always_empty =
+            source.listed.is_empty() && row.pending().is_some_and(|it| it.departure().witnesses.is_empty());
         if is_suspended && resumed.is_none() && !was_always_empty {
             return Ok(Verdict::End);
         }
         let departure = resumed.unwrap_or_else(|| Departure::new(&source, self.now_unix_ms()));
-        let mut pending = PendingMove::new(to, &departure, moved.as_ref(), self.now_unix_ms());
+        let pending = PendingMove::new(to, &departure, moved.as_ref(), self.now_unix_ms());
+        Ok(Verdict::Announce(self.signed(row, pending)))
+    }
+
+    /// The note as this caller's.
+    fn signed(&self, row: &impl Row, mut pending: PendingMove) -> PendingMove {
         pending.is_in_use = self.own_grant() == Some(row.id());
-        Ok(Verdict::Announce(pending))
+        pending.announcer = self.control().pseudonym();
+        pending
     }
 
     fn judge_finish<R: Row>(
@@ -313,10 +299,6 @@ impl FolderSharing<'_> {
     ) -> Result<Verdict, Error> {
         let Sides { to, source, target, .. } = sides;
         let departure = announced.map(PendingMove::departure).unwrap_or_default();
-        let has_left = announced.is_some() && departure.has_left(&source);
-        if !has_left && !self.may_delete(row, &source) {
-            return Ok(Verdict::Skip);
-        }
         if announced.is_some_and(|pending| pending.ends) {
             return Ok(Verdict::EndAsAnnounced);
         }
@@ -336,14 +318,18 @@ impl FolderSharing<'_> {
     /// The delegation at `to`, where it would open `files`. `None`: it cannot move there.
     fn moved<R: Row>(&self, row: &R, to: &str, files: &Files) -> Result<Option<Delegation>, Error> {
         let principal = &self.context.principal;
-        let remade =
-            remake(self.authorizer, &self.settings, principal, row.creator(), &row.delegation()?, to);
-        Ok(remade.filter(|moved| {
-            // Otherwise a recipient could point a delegation at files that only its maker may reach.
-            let is_within_caller =
-                files.are_within(moved, moved.held_by(self.policy(), self.caller()), principal.owner());
-            let is_within_maker = files.are_within(moved, moved.backing(self.policy()), Some(row.creator()));
-            is_within_caller && is_within_maker && ObjectKey::new(to).is_ok()
+        let old = row.delegation()?;
+        let remade = remake(self.authorizer, &self.settings, principal, row.creator(), &old, to);
+        Ok(remade.filter(|new| {
+            let asked = Move {
+                policy: self.policy(),
+                old: &old,
+                new,
+                maker: row.creator(),
+                mover: self.caller(),
+                mover_as_owner: principal.owner(),
+            };
+            asked.is_allowed(files) && ObjectKey::new(to).is_ok()
         }))
     }
 
@@ -370,7 +356,7 @@ impl FolderSharing<'_> {
             Verdict::Keep | Verdict::KeepUntilDeleted(_) => report.kept += 1,
             Verdict::Exposes(key) => report.exposed = Some(key),
             Verdict::End | Verdict::Announce(PendingMove { ends: true, .. }) => {
-                if self.may_list(&row) {
+                if self.control().may_list(&row) {
                     row.report_in(&mut report.ended);
                 } else {
                     report.ended.hidden += 1;
@@ -380,27 +366,18 @@ impl FolderSharing<'_> {
         }
     }
 
-    fn may_list(&self, row: &impl Row) -> bool {
-        self.context.principal.owner() == Some(row.creator())
-            || self.own_grant() == Some(row.id())
-            || self.right_to(Verb::Grant, row.path()) == Backing::All
-    }
-
-    fn may_delete(&self, row: &impl Row, files: &Files) -> bool {
-        match self.right_to(Verb::Delete, row.path()) {
-            Backing::Nothing => false,
-            Backing::OwnObjects => files.belong_to(self.context.principal.owner()),
-            Backing::All => true,
+    fn control(&self) -> Control<'_> {
+        Control {
+            authorizer: self.authorizer,
+            context: self.context,
+            policy: self.policy(),
+            bucket: self.bucket,
+            prefix: self.prefix,
         }
     }
 
-    fn right_to(&self, verb: Verb, path: &str) -> Backing {
-        Backing::of(self.policy(), self.caller(), &Action::new(self.bucket.as_str(), path, verb))
-    }
-
-    /// The id of the grant that the request uses.
     fn own_grant(&self) -> Option<&str> {
-        self.context.principal.identity()?.through.as_deref()
+        self.control().own_grant()
     }
 
     fn table<R: Row>(&self) -> Table<R> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::access::{Audience, Delegation, Path, Pin, Recipient, Role};
+use holdfast_core::access::{Audience, Delegation, Path, Pin, Recipient, Role, Verb};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::record::Object;
 use holdfast_core::system_table::SystemTable;
@@ -40,6 +40,11 @@ impl StoredGrant {
 
     pub(crate) fn expires_unix_ms(&self) -> u64 {
         if self.shown.expires_unix_ms == 0 { u64::MAX } else { self.shown.expires_unix_ms }
+    }
+
+    /// Whether it has ended with its folder, and only lets its recipient finish that delete.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.pending.as_ref().is_some_and(PendingMove::is_delete)
     }
 
     /// The start of the pointers to one recipient's grants.
@@ -110,9 +115,10 @@ impl Row for StoredGrant {
     fn delegation(&self) -> Result<Delegation, Error> {
         let shown = &self.shown;
         let hash = shown.pinned.then(|| hex::FromHex::from_hex(&shown.pinned_hash).unwrap_or_default());
+        let is_left = |verb: &Verb| !self.is_ending() || matches!(verb, Verb::List | Verb::Delete);
         Ok(Delegation {
             path: Path::new(shown.path.clone(), shown.path.ends_with('/')),
-            verbs: shown.role.parse::<Role>()?.verbs(&shown.path).collect(),
+            verbs: shown.role.parse::<Role>()?.verbs(&shown.path).filter(is_left).collect(),
             pin: Pin { hash, ..Pin::default() },
             audience: self
                 .recipient()
@@ -134,8 +140,12 @@ impl Row for StoredGrant {
         self.shown.path = path;
     }
 
+    fn expire_by(&mut self, unix_ms: u64) {
+        self.shown.expires_unix_ms = self.expires_unix_ms().min(unix_ms);
+    }
+
     fn is_backed_up(&self) -> bool {
-        self.recipient().is_some()
+        self.recipient().is_some() && !self.is_ending()
     }
 
     fn report_in(self, ended: &mut v1::EndedSharing) {

@@ -186,6 +186,12 @@ impl Row for StoredLink {
         self.shown.key = path;
     }
 
+    fn expire_by(&mut self, unix_ms: u64) {
+        for expiry in [&mut self.shown.expires_unix_ms, &mut self.rights.expires_unix_ms] {
+            *expiry = if *expiry == 0 { unix_ms } else { unix_ms.min(*expiry) };
+        }
+    }
+
     /// A link without a creator has no token.
     fn is_backed_up(&self) -> bool {
         !self.shown.creator.is_empty()

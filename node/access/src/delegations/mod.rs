@@ -3,6 +3,7 @@
 
 mod backup;
 pub(crate) mod check;
+mod control;
 mod folder;
 mod grant_row;
 mod index;

@@ -44,6 +44,9 @@ pub struct PendingMove {
     /// The target is being renamed back, and the last step of that rename cancels this move.
     #[prost(bool, tag = "9")]
     pub(super) is_returning: bool,
+    /// The pseudonym of the caller who announced it.
+    #[prost(fixed64, tag = "10")]
+    pub(super) announcer: u64,
 }
 
 /// See [`Witness`].
@@ -63,8 +66,6 @@ pub(super) enum Settled<R> {
     Changed(R),
     /// Neither path is known to hold the shared files, so the row opens nothing until a call on its folder decides.
     Suspended,
-    /// The witnesses have left, and older files remain. Those may have been undeleted into a later folder, so readers wait too.
-    UnderWay,
 }
 
 impl PendingMove {
@@ -99,6 +100,11 @@ impl PendingMove {
         (!self.ends).then_some(&self.to)
     }
 
+    /// Whether the files are being deleted through this grant, which has ended for every other purpose.
+    pub(crate) fn is_delete(&self) -> bool {
+        self.to.is_empty()
+    }
+
     pub(crate) fn set_rules(&mut self, moved: &Delegation) {
         self.rests_on_rules = moved.rules.is_some();
         self.rules = moved.rules.iter().flatten().map(|(id, length)| (*id, *length as u32)).collect();
@@ -111,11 +117,6 @@ impl PendingMove {
             .cloned()
             .map(|StoredWitness { name, content, version }| Witness { name, content, version });
         Departure { witnesses: witnesses.collect(), others_unix_ms: self.others_unix_ms }
-    }
-
-    /// A file at the old path whose name is not a witness's.
-    pub(super) fn newcomer_in<'a>(&self, source: &'a Files) -> Option<&'a File> {
-        source.listed.iter().find(|file| self.witnesses.iter().all(|witness| witness.name != file.name))
     }
 
     /// The row after the move.
@@ -136,11 +137,9 @@ impl<R: Row> Settled<R> {
         let departure = pending.departure();
         let path = row.delegation()?.path;
         let source = files_at(table, &path).await?;
-        let have_all_left = departure.has_left(&source);
-        let witnessed = Departure { others_unix_ms: None, ..departure.clone() };
-        let has_left = if pending.is_in_use { have_all_left } else { witnessed.has_left(&source) };
+        let has_left = departure.has_left(&source);
         // The call still needs its own grant, unless the old name is in use again.
-        let is_needed = pending.is_in_use && source.listed.is_empty();
+        let is_needed = pending.is_in_use && departure.has_no_later_file(&source);
         if !is_abandoned && (!has_left || is_needed) {
             return Ok(Self::Unchanged);
         }
@@ -151,7 +150,7 @@ impl<R: Row> Settled<R> {
         }
         if has_left && !was_never_begun(table, pending, age_ms).await? {
             sometimes!("a delegation waits for its unfinished rename");
-            return Ok(if have_all_left { Self::Suspended } else { Self::UnderWay });
+            return Ok(Self::Suspended);
         }
         if is_abandoned && !departure.has_arrived(&source, &target, Likeness::Content) {
             let mut row = row.clone();
@@ -168,8 +167,7 @@ async fn was_never_begun<R: Row>(
     pending: &PendingMove,
     age_ms: u64,
 ) -> Result<bool, Error> {
-    if pending.to.is_empty() || pending.witnesses.is_empty() || age_ms >= table.backend.tombstone_expiry_ms()
-    {
+    if pending.is_delete() || pending.witnesses.is_empty() || age_ms >= table.backend.tombstone_expiry_ms() {
         return Ok(false);
     }
     for witness in &pending.witnesses {

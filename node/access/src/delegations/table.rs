@@ -63,6 +63,8 @@ pub trait Row: prost::Message + Default + Clone {
     fn pending(&self) -> Option<&PendingMove>;
     fn set_pending(&mut self, pending: Option<PendingMove>);
     fn set_path(&mut self, path: String);
+    /// Brings its expiry forward to this time, unless it is earlier.
+    fn expire_by(&mut self, unix_ms: u64);
     /// Whether a backup holds the row.
     fn is_backed_up(&self) -> bool;
     fn report_in(self, ended: &mut v1::EndedSharing);
@@ -122,7 +124,7 @@ impl<R: Row> Table<R> {
             let Some(row) = read.row.as_ref().filter(|row| row.pending().is_some()) else { return Ok(read) };
             match Box::pin(Settled::of(self, row)).await.map_err(as_unavailable)? {
                 Settled::Unchanged => return Ok(read),
-                Settled::Suspended | Settled::UnderWay => return Ok(Read { is_suspended: true, ..read }),
+                Settled::Suspended => return Ok(Read { is_suspended: true, ..read }),
                 Settled::Changed(row) => Box::pin(self.replace(&read, &row)).await.map_err(as_unavailable)?,
             };
         }

@@ -22,7 +22,9 @@ impl Grants<'_> {
         OpId::from_slice(&request.request_id).map_err(|_| invalid("request_id must have 16 bytes"))?;
         loop {
             let read = self.store.get(&request.id).await?;
-            let live = read.row.clone().filter(|stored| stored.expires_unix_ms() > self.now_unix_ms());
+            let is_live =
+                |stored: &StoredGrant| stored.expires_unix_ms() > self.now_unix_ms() && !stored.is_ending();
+            let live = read.row.clone().filter(is_live);
             let mut stored = live.ok_or(Error::new(
                 Code::NotFound,
                 "there is no such grant: it was revoked, or has expired",
@@ -55,6 +57,9 @@ impl Grants<'_> {
 
     /// Gives the grant its creator's present rules. Errors unless both the caller and the creator could make it.
     async fn back_editor(&self, stored: &mut StoredGrant) -> Result<(), Error> {
+        if self.is_named(stored) {
+            return Err(self.forbid("you cannot make yourself an editor"));
+        }
         let grant = stored.delegation()?;
         let verbs = [&[Verb::Grant], &*grant.verbs].concat();
         delegate(self.authorizer, self.context, &self.store.bucket, stored.path(), &verbs).await?;
@@ -64,13 +69,15 @@ impl Grants<'_> {
         let settings = self.authorizer.settings.last_known();
         let policy = settings.policy(&grant.bucket);
         check_website(policy, Role::Editor)?;
+        let caller = self.authorizer.caller(self.context);
         let remade_at = |path: &str| {
             remake(self.authorizer, &settings, &self.context.principal, &stored.shown.creator, &grant, path)
                 .filter(|remade| remade.backing(policy) == Backing::All)
-                .filter(|remade| remade.held_by(policy, self.authorizer.caller(self.context)) == Backing::All)
+                .filter(|remade| remade.held_by(policy, caller) == Backing::All)
+                .filter(|remade| remade.is_within_limits_of(policy, caller))
         };
         let Some(remade) = remade_at(&stored.shown.path) else {
-            return Err(self.forbid("the grant's creator and the caller both need an editor's verbs, from rules without owner = true"));
+            return Err(self.forbid("the grant's creator and the caller both need an editor's verbs, from rules without owner = true, and the caller's limits on types, sizes and quota must be as wide as the creator's"));
         };
         if let Some(pending) = &mut stored.pending
             && let Some(path) = pending.destination()
