@@ -1,4 +1,4 @@
-/** Warns about options that would be ignored. Working programs may pass extra fields, so it refuses only dry runs and restrictions of access. */
+/** Warns about options that would be ignored. Working programs may pass extra fields, so it refuses only safeguards of a delete and restrictions of access. */
 
 import { errorOf } from "./errors.js";
 import { refusalOfRestriction } from "./restrictions.js";
@@ -89,9 +89,11 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   fit: ["resize"],
   quality: ["q"],
   pageSize: ["limit", "maxkeys"],
+  keepGrants: ["keepsharing", "keeplinks", "keepshares"],
 };
 
-const DESTRUCTIVE = ["purge", "trash.empty", "versions.rewind"];
+const DESTRUCTIVE = ["deletePrefix", "purge", "trash.empty", "versions.rewind"];
+const SAFEGUARD = /^(dryrun|keep(grant|link|share|sharing))$/;
 /** The names in {@link KNOWN} of the calls that give access. */
 const GIVES_ACCESS = /^(sign|shares\.|grants\.)/;
 
@@ -109,7 +111,7 @@ export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
   }
   for (const name of Object.keys(options)) {
     // Ignoring it would destroy something that the caller meant to keep.
-    const isGuard = DESTRUCTIVE.includes(call) && normalised(name) === "dryrun";
+    const isGuard = DESTRUCTIVE.includes(call) && SAFEGUARD.test(normalised(name));
     check(!isGuard || known.includes(name) || !options[name as keyof object], `${call} has no option "${name}". ${advice(name, known)}`);
     if (!known.includes(name) && !warned.has(`${call} ${name}`)) {
       warned.add(`${call} ${name}`);

@@ -5,11 +5,11 @@
 
 /** Options that restrict if they are set: by secret, time, count, audience and content. */
 const LIMITS = [
-  /passw|passcode|passphrase|^(pass|pwd|secret|pin|pincode)$/,
-  /expir|ttl(s|ms|seconds)?$|until|deadline|lifetime|duration|^(exp$|valid(?!at)|not(before|after)|(start|end)s?(at|on|date|time))/,
+  /passw|passphrase|(pass|access|pin)code|^(pass|pwd|secret|pin|t?otp)$/,
+  /expir|ttl(s|ms|seconds)?$|until|deadline|life(time|span)|timetolive|duration|^(exp$|revoke|(second|minute|hour|day)s$|valid(?!at)|not(before|after)|(start|end)s?(at|on|date|time))/,
   /^max(?!retr|attempt|size)|^limit|limit$|once$|onetime|singleuse|^(downloads|uses|views)$/,
   /^(allowed|exclude|include$|require|restrict|only|private|ip)|(allow|white)list|cidr|referr?er$|^(to|user|email|recipient|group|audience|auth|prefix|domain|origin)s?$/,
-  /^(width|height|fit|quality|format|w|h|q|resize|thumbnail|types|transform|image|watermark|version|versionid|ifmatch|pinned)$|^strip|^(no|disable|block)download/,
+  /^(width|height|size|fit|quality|format|w|h|q|resize|thumbnail|types|transform|image|watermark|version|versionid|ifmatch|pinned)$|^strip|^(no|disable|block)download/,
 ];
 /** Options that restrict if they are false. */
 const PERMISSIONS = /^(public|recursive|download$|(allow|can)(download|read))/;
@@ -19,12 +19,17 @@ const WRITE_PERMISSIONS = /^(allow|can)?(overwrite|upsert|replace|write|edit|upl
 /** Options that list the rights to give. */
 const RIGHTS = /^(verb|method|action|permission|role)s?$/;
 const READING = /^(r|read|get|view|viewer)$/i;
+/** Options that restrict unless they say "public". */
+const VISIBILITY = /^(access|acl|visibility)$/;
+/** Options that hold further options. */
+const GROUPS = /^(settings|options|config|policy)$/;
 
 /** The message that refuses the first restriction in `options` that is not `known`. Undefined if there is none. */
 export function refusalOfRestriction(call: string, options: object, known: readonly string[], { canWrite = asksToWrite(options) } = {}): string | undefined {
   const given: Record<string, unknown> = Object(options);
   for (const name in given) {
-    if (!known.includes(name) && restricts(name.toLowerCase().replace(/[-_]/g, ""), given[name], canWrite)) {
+    const entries: [string, unknown][] = GROUPS.test(name) ? Object.entries(Object(given[name])) : [[name, given[name]]];
+    if (!known.includes(name) && entries.some(([inner, value]) => restricts(inner.toLowerCase().replace(/[-_]/g, ""), value, canWrite))) {
       return `${call} cannot restrict access by "${name}".`;
     }
   }
@@ -41,6 +46,9 @@ function restricts(name: string, value: unknown, canWrite: boolean): boolean {
   }
   if (value === false) {
     return PERMISSIONS.test(name) || (canWrite && WRITE_PERMISSIONS.test(name));
+  }
+  if (VISIBILITY.test(name)) {
+    return !/^public/i.test(String(value));
   }
   if (RIGHTS.test(name)) {
     return canWrite || !READING.test(String(value));

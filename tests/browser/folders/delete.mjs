@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-import { unshare } from "../../../client-wasm/js/dist/folders.js";
+import { renamePrefix, unshare } from "../../../client-wasm/js/dist/folders.js";
 import { EDITOR, fill, idsOf, keysOf, NONE_ENDED, sharingOf, textAt, textOf, VIEWER } from "./fixtures.mjs";
 
 /** A `fetch` that answers the Folders service with `init`. */
@@ -31,6 +31,48 @@ export const scenarios = {
     assert.deepEqual(await sharingOf(admin), []);
   },
 
+  async "delete-as-editor-stopped"({ admin, ann, userOf, configure }) {
+    await configure({ trash: "1d" }, { prefix: "{sub}/" });
+    // More files than a row remembers.
+    await fill(ann, ...Array.from({ length: 40 }, (_, at) => `ann/a/${10 + at}`));
+    const grant = await ann.grants.create("ann/a/", EDITOR);
+    const editor = userOf("bob").through(grant);
+    assert.equal((await unshare(editor, "ann/a/")).kept, 1);
+    assert.equal(await textOf(editor, "ann/a/10"), "forbidden");
+    await assert.rejects(editor.put("ann/a/new", ""), { code: "forbidden" });
+    await assert.rejects(ann.grants.setRole(grant.id, "editor"), { code: "not-found" });
+    const [{ expires }] = await ann.grants.list("ann/a/");
+    assert(expires - Date.now() <= 3_600_000);
+
+    assert.equal(await editor.deletePrefix("ann/a/", { keepGrants: true }), 40);
+    await fill(ann, "ann/a/secret");
+    await admin.trash.undelete("ann/a/45");
+    await assert.rejects(editor.listPage("ann/a/"), { code: "forbidden" });
+    await assert.rejects(editor.delete("ann/a/secret"), { code: "forbidden" });
+    assert.deepEqual(idsOf((await renamePrefix(ann, "ann/a/", "ann/b/")).endedGrants), [grant.id]);
+  },
+
+  async "delete-own-files-through-a-viewers-grant"({ admin, userOf, configure }) {
+    await configure({}, { owner: true, verbs: ["create", "read", "delete"] });
+    await fill(userOf("bob"), "a/1", "a/2");
+    assert.equal(await userOf("bob").through(await admin.grants.create("a/", VIEWER)).deletePrefix("a/"), 2);
+    assert.deepEqual([await keysOf(admin), await sharingOf(admin)], [[], []]);
+  },
+
+  async "delete-beside-an-empty-shared-folder"({ admin, ann, userOf, configure }) {
+    await configure({}, { verbs: ["read", "list"] }, { owner: true, verbs: ["create", "replace", "delete"] });
+    await fill(ann, "a/1");
+    const grant = await admin.grants.create("a/drop/", VIEWER);
+    for (const prefix of ["a/", "a/drop/"]) assert.deepEqual(await unshare(userOf("cat"), prefix), { ...NONE_ENDED, kept: 1 });
+    assert.deepEqual(await renamePrefix(userOf("cat"), "a/drop/", "hr/"), { moved: 0, remaining: 0, ...NONE_ENDED });
+    assert.deepEqual(await sharingOf(admin), [grant]);
+    // Ann owns all the files around it.
+    await renamePrefix(ann, "a/", "b/");
+    assert.deepEqual(await sharingOf(admin), [{ ...grant, path: "b/drop/" }]);
+    assert.equal(await ann.deletePrefix("b/"), 1);
+    assert.deepEqual(await sharingOf(admin), []);
+  },
+
   async "delete-options"({ admin, ann, userOf }) {
     await fill(ann, "a/1");
     const grant = await userOf("cat").grants.create("a/", VIEWER);
@@ -38,6 +80,7 @@ export const scenarios = {
     await assert.rejects(ann.deletePrefix(""), { code: "invalid" });
     await assert.rejects(unshare(ann, ""), { code: "invalid" });
     await assert.rejects(unshare(ann, "a/", { dry_run: true }), { code: "invalid" });
+    for (const options of [{ dry_run: true }, { keepSharing: true }]) await assert.rejects(ann.deletePrefix("a/", options), { message: /Did you mean/ });
     for (const options of [{ dryRun: true }, { keepGrants: true }]) assert.equal(await ann.deletePrefix("a/", options), 1);
     for (const dryRun of [true, false]) {
       assert.deepEqual(await unshare(ann, "a/", { dryRun }), { endedGrants: [grant], endedLinks: [{ ...link, url: "" }], endedHidden: 0, kept: 0 });

@@ -25,6 +25,7 @@ export async function restrictingOptions(test) {
   const warn = mock.method(console, "warn", () => {});
   test.scope.defer(() => mock.reset());
   const everywhere = [{ password: "x" }, { expiresAt: new Date() }, { expires_in: 60 }, { maxDownloads: 0 }, { allowedIps: [] }, { allowDownload: false }, { w: 9 }, { exclude: ["a"] }, { thumbnail: true }];
+  everywhere.push({ timeToLive: 5 }, { days: 1 }, { accessCode: "1" }, { visibility: "private" }, { size: 400 }, { settings: { password: "x" } });
   /** Each call, with the restrictions that only other calls honour. */
   const calls = [
     [(options) => owner.shares.create(key, options), { to: VIEWER.to }],
@@ -47,7 +48,7 @@ export async function restrictingOptions(test) {
     assert.equal(warn.mock.callCount(), 5, `${call}`);
   }
   // These ask for no less than they get, or give no access.
-  await owner.signedUrl(key, { method: "GET", readOnly: true, contentType: "image/jpeg" });
+  await owner.signedUrl(key, { method: "GET", readOnly: true, contentType: "image/jpeg", access: "public", settings: { label: "Trip" } });
   await owner.url(key, { expiresIn: "1h" });
   assert.throws(() => signerLoader(signer, { expiresIn: "1m" }), /by "expiresIn"/);
   const admin = new Admin({ endpoints: test.cluster.endpoints, token: test.cluster.adminKey });
