@@ -17,6 +17,15 @@ groups = ["teams"]
 [[allow]]
 prefix = "users/{sub}/"
 verbs = ["read", "list", "create", "replace", "delete", "share", "grant"]
+
+[[allow]]
+prefix = "common/"
+verbs = ["read", "list"]
+
+[[allow]]
+prefix = "common/"
+verbs = ["create", "delete"]
+owner = true
 `;
 
 test("a team drive", async (t) => {
@@ -159,5 +168,24 @@ test("a team drive", async (t) => {
     await tab.sees("Sharing that has ended: 3 grants and 3 links.");
     await tab.review("ended-sharing");
     assert.deepEqual([await store.grants.list(""), await store.shares.list("")], [[], []]);
+  });
+
+  await tab.step("a delete says so if its folder stays shared", async () => {
+    await store.withToken(jwt("ann")).put("common/x/own", "");
+    await store.put("common/x/other", "");
+    await store.shares.createFolder("common/x/");
+    await page.goto(`${url}#/files/drive?prefix=common/`);
+    await tab.field("Select x").click();
+    await tab.click("Delete");
+    await tab.sees("Some sharing here ends only if all of its files can be deleted.");
+    // A teammate's file is there whenever the node looks, but not when the page lists the folder.
+    await page.route("**/*.Folders/Unshare", async (route) => {
+      await store.put("common/x/other", "");
+      const response = await route.fetch();
+      await store.delete("common/x/other");
+      await route.fulfill({ response });
+    });
+    await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
+    await tab.sees("common/x/ is still shared");
   });
 });

@@ -120,6 +120,8 @@ async function* batchesOf(
     signal.throwIfAborted();
     const { kept } = await endSharing(folder);
     for await (const { objects } of store.list(folder, { signal, pageSize: BATCH_KEYS }).pages()) yield objects.map(keyOf);
-    if (kept > 0) await endSharing(folder);
+    if (kept > 0 && (await endSharing(folder)).kept > 0) {
+      throw new Error(`${folder} is still shared, since it got new files meanwhile or you may not delete there.`);
+    }
   }
 }
