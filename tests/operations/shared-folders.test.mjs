@@ -30,6 +30,8 @@ async function ofBackups(t, drive) {
 
   await t.test("a backup holds links, and only restore --links revives them", async () => {
     await drive.fill("ann/saved/a", "bob/unshared");
+    await node.json("backup", "backup-without-links");
+    assert.match((await node.cli.attempt("restore", "backup-without-links", "--links")).stderr, /holds no links/);
     const file = await ann.json("share", "create", "b/ann/saved/a", "--pin");
     const folder = await ann.json("share", "folder", "b/ann/saved/");
     const { generation } = await node.json("backup", "backup");
@@ -223,5 +225,7 @@ async function ofRolesAndSizes(t, drive) {
     }
     for (const query of ["?width=64", "?format=png"]) assert.equal(await follow(`${url}a.jpg${query}`), 403);
     assert.equal(await follow(`${url}notes.txt`), 400);
+    assert.match(`${await ann.run("share", "list", "b/ann/album/")}`, /width=32/);
+    assert.match((await ann.attempt("rm", "-r", "b/ann/album/", "--dry-run")).stderr, /album\/, resized to width=32/);
   });
 }

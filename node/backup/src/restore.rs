@@ -87,6 +87,8 @@ pub async fn restore(
     for (kind, is_wanted) in [(SharingKind::Grants, options.grants), (SharingKind::Links, options.links)] {
         if kind.count_in(summary) > 0 {
             sharing.push((kind, is_wanted.then(|| archive.sharing(kind)).transpose()?));
+        } else if is_wanted && kind == SharingKind::Links {
+            observer.on_warning("the generation holds no links: backups include them from feature level 5");
         }
     }
     client.use_attributes();

@@ -13,7 +13,7 @@ use super::output::{print_rows, report, time_text};
 use super::sign::{Addressed, Resized, Shown};
 use super::target::{Scope, Target};
 
-const COLUMNS: [&str; 6] = ["id", "key", "creator", "created", "expires", "pinned"];
+const COLUMNS: [&str; 7] = ["id", "key", "creator", "created", "expires", "pinned", "image"];
 
 /// The commands on share links.
 #[derive(Subcommand, Clone, Debug)]
@@ -185,7 +185,9 @@ fn id_in(link: &str) -> &str {
 }
 
 pub(super) fn sentence(bucket: &str, link: &ShareLink) -> String {
-    format!("anyone with the link as reader of {bucket}/{}", link.key)
+    let size =
+        if link.image.is_empty() { String::new() } else { format!(", resized to {}", link.image.to_query()) };
+    format!("anyone with the link as reader of {bucket}/{}{size}", link.key)
 }
 
 /// A link that was ended or restored. Nodes do not tell its token.
