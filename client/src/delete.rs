@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use holdfast_core::access::relocation::FILES_HELD_BACK;
 use holdfast_core::client::{Answer, Kind, Transfer};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::Code;
@@ -16,6 +17,7 @@ use crate::client::Client;
 use crate::drive::{Attempt, Attempted, Call, drive};
 use crate::error::Error;
 use crate::list::ListOptions;
+use crate::object::ObjectInfo;
 use crate::wire;
 
 /// The objects of a prefix that are deleted at a time. Few, so that a denial stops it soon.
@@ -96,25 +98,32 @@ impl Client {
         // Listed first: for an empty folder, the grant that this client uses ends at once.
         let mut next = lister.next_page().await?;
         let unshared = self.unshare(bucket, prefix, Default::default()).await?;
-        while let Some(page) = next {
-            let deletes =
-                page.objects.iter().map(|info| self.delete(bucket, &info.key, DeleteOptions::default()));
-            let mut results = join_all(deletes).await;
-            // An unknown outcome first: it must not hide behind a definite refusal.
-            results.sort_by_key(|result| {
-                !result.as_ref().is_err_and(|error| *error.code() == Code::OutcomeUnknown)
-            });
-            for result in results {
-                deleted += u64::from(result?.found);
+        // The grant that this client uses works only while one of the first files is there.
+        let mut last = Vec::new();
+        while let Some(mut page) = next {
+            if unshared.kept > 0 && last.is_empty() {
+                last.extend(page.objects.drain(..FILES_HELD_BACK.min(page.objects.len())));
             }
+            deleted += self.delete_each(bucket, &page.objects).await?;
             next = lister.next_page().await?;
         }
+        deleted += self.delete_each(bucket, &last).await?;
         if unshared.kept > 0 && self.unshare(bucket, prefix, Default::default()).await?.kept > 0 {
             let message =
                 "the prefix is still shared, since it got new files meanwhile or you may not delete there";
             return Err(holdfast_core::error::Error::new(Code::Unavailable, message).into());
         }
         Ok(deleted)
+    }
+
+    /// Answers how many there were.
+    async fn delete_each(&self, bucket: &str, objects: &[ObjectInfo]) -> Result<u64, Error> {
+        let deletes = objects.iter().map(|info| self.delete(bucket, &info.key, DeleteOptions::default()));
+        let mut results = join_all(deletes).await;
+        // An unknown outcome first: it must not hide behind a definite refusal.
+        results
+            .sort_by_key(|result| !result.as_ref().is_err_and(|error| *error.code() == Code::OutcomeUnknown));
+        results.into_iter().map(|result| Ok(u64::from(result?.found))).sum()
     }
 }
 

@@ -92,6 +92,8 @@ async function ofDeletes(t, drive) {
     await drive.fill("ann/work/sub/a");
     assert.equal(await drive.read(ofEve, "eve", "ann/work/sub/a"), 403);
 
+    // More files than a grant's row remembers.
+    await drive.fill(...Array.from({ length: 70 }, (_, number) => `ann/work/${number}`));
     await editor.run("rm", "-r", "b/ann/work/");
     assert.deepEqual(await drive.keysUnder("ann/work/"), []);
     assert.deepEqual(await ann.json("grant", "list", "b/ann/work/"), []);

@@ -9,6 +9,8 @@ import { text } from "./words.js";
 
 /** Small enough for steady progress reports, and for stopping soon after a denial. */
 const PAGE_SIZE = 200;
+/** The grant through which a folder is deleted works only while one of its first files is there, so these go last. */
+const FILES_HELD_BACK = 16;
 
 /** See {@link BaseStore.deletePrefix}. */
 export async function deletePrefix(call: FolderCall, prefix: string, options: DeletePrefixOptions & StepOptions): Promise<number> {
@@ -25,7 +27,7 @@ export async function deletePrefix(call: FolderCall, prefix: string, options: De
     options.onProgress?.({ deleted: 0 });
     return 0;
   }
-  const deleted = await deleteObjects(call, prefix, options);
+  const deleted = await deleteObjects(call, prefix, options, { heldBack: kept > 0 ? FILES_HELD_BACK : 0 });
   // The files are gone, so nobody would repeat a call that is aborted now.
   const finishing = { ...call, limits: { ...call.limits, signal: undefined } };
   if (kept > 0 && (await unshare(finishing, prefix)).kept > 0) {
@@ -34,13 +36,13 @@ export async function deletePrefix(call: FolderCall, prefix: string, options: De
   return deleted;
 }
 
-async function deleteObjects({ store }: FolderCall, prefix: string, options: DeletePrefixOptions & StepOptions): Promise<number> {
+async function deleteObjects({ store }: FolderCall, prefix: string, options: DeletePrefixOptions & StepOptions, { heldBack = 0 } = {}): Promise<number> {
   const { dryRun, onProgress } = options;
   const call = stepOf(options);
   let deleted = 0;
-  for await (const { objects } of store.list(prefix, { ...call, pageSize: PAGE_SIZE }).pages()) {
-    const results = dryRun ? [] : await store.deleteMany(objects.map(({ key }) => key), call);
-    deleted += dryRun ? objects.length : results.filter((result) => result.ok && result.value).length;
+  for await (const keys of batchesOf(store.list(prefix, { ...call, pageSize: PAGE_SIZE }).pages(), heldBack)) {
+    const results = dryRun ? [] : await store.deleteMany(keys, call);
+    deleted += dryRun ? keys.length : results.filter((result) => result.ok && result.value).length;
     onProgress?.({ deleted });
     const errors = results.flatMap((result) => (result.ok ? [] : [result.error]));
     if (errors.length > 0) {
@@ -48,6 +50,21 @@ async function deleteObjects({ store }: FolderCall, prefix: string, options: Del
     }
   }
   return deleted;
+}
+
+/** The keys of each page, with the first `heldBack` in a last batch. */
+async function* batchesOf(pages: AsyncIterable<{ readonly objects: readonly { readonly key: string }[] }>, heldBack: number): AsyncGenerator<string[]> {
+  const last: string[] = [];
+  for await (const { objects } of pages) {
+    const keys = objects.map(({ key }) => key);
+    last.push(...keys.splice(0, heldBack - last.length));
+    if (keys.length > 0 || last.length === 0) {
+      yield keys;
+    }
+  }
+  if (last.length > 0) {
+    yield last;
+  }
 }
 
 /** The options of each call that it makes. */

@@ -12,8 +12,11 @@ use crate::attribute::Attribute;
 use crate::record::Object;
 use crate::term::Version;
 
-/// The files that a departure remembers. A rename moves no more at once, in key order, so the first to arrive is among them.
+/// The files that a departure remembers.
 pub const WITNESSES_MAX: usize = 32;
+/// A folder's first files are moved or deleted last. So these witnesses prove until the end that the old path is the same folder, and
+/// the other witnesses are the first to arrive.
+pub const FILES_HELD_BACK: usize = WITNESSES_MAX / 2;
 
 /// A rename's request to move one delegation.
 #[derive(Clone, Copy, Debug)]
@@ -96,11 +99,11 @@ impl Move<'_> {
     /// Whether the move lifts none of the mover's limits on types, sizes and quotas. Somebody else's grant may stay wider than the
     /// mover's rule while it stays under that rule, as an administrator's grant in a user's folder does.
     fn keeps_limits(&self) -> bool {
-        let permit_at = |delegation: &Delegation| {
+        let rule_at = |delegation: &Delegation| {
             let create = Action::new(&delegation.bucket, delegation.path.as_str(), Verb::Create);
-            decide(self.policy, self.mover, &create)
+            decide(self.policy, self.mover, &create).map(|permit| (permit.rule, permit.is_lent))
         };
-        let stays_under_rule = permit_at(self.old) == permit_at(self.new);
+        let stays_under_rule = rule_at(self.old) == rule_at(self.new);
         let is_for_others = !self.old.is_for(self.policy, self.mover);
         stays_under_rule && is_for_others || self.new.is_within_limits_of(self.policy, self.mover)
     }
@@ -145,13 +148,14 @@ impl Files {
         // A moved file has a new version.
         let keeps_pin = delegation.pin.view.version.is_none()
             && delegation.pin.hash.is_none_or(|hash| hash == file.object.hash);
-        keeps_pin && (backing == Backing::All || backing == Backing::OwnObjects && self.belong_to(owner))
+        keeps_pin
+            && (backing == Backing::All
+                || backing == Backing::OwnObjects && self.not_owned_by(owner).is_none())
     }
 
-    /// Whether all files at the path are known to have this owner.
-    pub fn belong_to(&self, owner: Option<&str>) -> bool {
-        let is_owned = |file: &File| owner.is_some() && Attribute::OWNER.of(&file.object.headers) == owner;
-        !self.has_more && self.listed.iter().all(is_owned)
+    /// The first listed file that does not have this owner.
+    pub fn not_owned_by(&self, owner: Option<&str>) -> Option<&File> {
+        self.listed.iter().find(|file| owner.is_none() || Attribute::OWNER.of(&file.object.headers) != owner)
     }
 }
 
@@ -184,15 +188,12 @@ impl Departure {
         !source.listed.iter().any(|file| self.witnesses.contains(&file.witness()))
     }
 
-    /// Whether the old path shows only files that were written before the departure, or none.
-    pub fn has_no_later_file(&self, source: &Files) -> bool {
-        source.listed.iter().all(|file| self.is_earlier(file))
-    }
-
     /// A file at the old path that was not there at the departure. It may belong to a later folder of that name.
     pub fn newcomer_in<'a>(&self, source: &'a Files) -> Option<&'a File> {
         let is_witness = |file: &File| self.witnesses.iter().any(|witness| witness.name == file.name);
-        source.listed.iter().find(|file| !is_witness(file) && !self.is_earlier(file))
+        let is_earlier =
+            |file: &File| self.others_unix_ms.is_some_and(|unix_ms| file.object.modified_unix_ms <= unix_ms);
+        source.listed.iter().find(|file| !is_witness(file) && !is_earlier(file))
     }
 
     /// Whether one of its files has moved. From then on the new path is a part of the shared folder.
@@ -205,9 +206,5 @@ impl Departure {
                 Likeness::Content => file.content == witness.content,
             })
         })
-    }
-
-    fn is_earlier(&self, file: &File) -> bool {
-        self.others_unix_ms.is_some_and(|unix_ms| file.object.modified_unix_ms <= unix_ms)
     }
 }

@@ -3,8 +3,9 @@
 use std::pin::pin;
 
 use clap::Args;
-use futures_util::{StreamExt as _, TryStreamExt as _};
-use holdfast::{Client, Condition, DeleteOptions, ListOptions, OpId, UnshareOptions, Version};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use holdfast::{Client, Condition, DeleteOptions, Entry, ListOptions, OpId, UnshareOptions, Version};
+use holdfast_core::access::relocation::FILES_HELD_BACK;
 use serde_json::json;
 
 use super::Connection;
@@ -82,9 +83,32 @@ impl Rm {
         let entries = client.list(scope.bucket.as_str(), options)?.entries().map_err(Failure::from);
         let scope = &scope;
         // Listed first: for an empty folder, the grant that the token names ends at once.
-        let mut entries = pin!(entries.peekable());
+        let mut entries = pin!(entries.fuse().peekable());
         entries.as_mut().peek().await;
         let kept = self.unshare(client, scope).await?;
+        // The grant that the token names works only while one of the first files is there.
+        let held_back = if kept > 0 && !self.dry_run { FILES_HELD_BACK } else { 0 };
+        let last: Vec<_> = entries.as_mut().take(held_back).try_collect().await?;
+        let mut had_any = self.remove_each(client, scope, entries).await?;
+        had_any |= self.remove_each(client, scope, stream::iter(last).map(Ok)).await?;
+        if !had_any {
+            eprintln!("warning: there are no objects below {scope}");
+        }
+        if kept > 0 && !self.dry_run && self.unshare(client, scope).await? > 0 {
+            return Err(Failure::failed(format!(
+                "{scope} is still shared, since it got new files meanwhile or you may not delete there"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Answers whether there was any entry.
+    async fn remove_each(
+        &self,
+        client: &Client,
+        scope: &Scope,
+        entries: impl Stream<Item = Result<Entry, Failure>>,
+    ) -> Result<bool, Failure> {
         let removed = entries.map_ok(|entry| async move {
             let target = scope.target(entry.name())?;
             let deleted = !self.dry_run && {
@@ -101,15 +125,7 @@ impl Rm {
             report(&format!("{line}\n"));
             Ok(true)
         };
-        if !removed.try_buffered(DELETES_PARALLEL).try_fold(false, print).await? {
-            eprintln!("warning: there are no objects below {scope}");
-        }
-        if kept > 0 && !self.dry_run && self.unshare(client, scope).await? > 0 {
-            return Err(Failure::failed(format!(
-                "{scope} is still shared, since it got new files meanwhile or you may not delete there"
-            )));
-        }
-        Ok(())
+        removed.try_buffered(DELETES_PARALLEL).try_fold(false, print).await
     }
 
     /// Answers how many grants and links can end only after their files.

@@ -386,9 +386,8 @@ impl Rename {
     fn plan(&self, model: &Model) -> Result<BTreeMap<Stored, Announced>, Refusal> {
         let mut planned = BTreeMap::new();
         for stored in Stored::under(model, self.from) {
-            if !self.announced.contains_key(&stored) && !may_end(model, self.who, self.from, stored) {
-                continue;
-            }
+            let is_announced = self.announced.contains_key(&stored);
+            Refusal::Denied.unless(is_announced || may_end(model, self.who, self.from, stored))?;
             let path = stored.path(model);
             let source = files(model, path);
             let target = files(model, self.target_of(path));

@@ -33,8 +33,8 @@ export const scenarios = {
 
   async "delete-as-editor-stopped"({ admin, ann, userOf, configure }) {
     await configure({ trash: "1d" }, { prefix: "{sub}/" });
-    // More files than a row remembers.
-    await fill(ann, ...Array.from({ length: 40 }, (_, at) => `ann/a/${10 + at}`));
+    // More files than one listing of a row shows.
+    await fill(ann, ...Array.from({ length: 70 }, (_, at) => `ann/a/${10 + at}`));
     const grant = await ann.grants.create("ann/a/", EDITOR);
     const editor = userOf("bob").through(grant);
     assert.equal((await unshare(editor, "ann/a/")).kept, 1);
@@ -44,12 +44,28 @@ export const scenarios = {
     const [{ expires }] = await ann.grants.list("ann/a/");
     assert(expires - Date.now() <= 3_600_000);
 
-    assert.equal(await editor.deletePrefix("ann/a/", { keepGrants: true }), 40);
+    const onProgress = ({ deleted }) => assert(deleted < 70, "died");
+    await assert.rejects(editor.deletePrefix("ann/a/", { onProgress }), { message: "died" });
     await fill(ann, "ann/a/secret");
-    await admin.trash.undelete("ann/a/45");
-    await assert.rejects(editor.listPage("ann/a/"), { code: "forbidden" });
+    await Promise.all(Array.from({ length: 70 }, (_, at) => admin.trash.undelete(`ann/a/${10 + at}`)));
+    await assert.rejects(editor.listPage("ann/a/"), { code: "forbidden", message: /ended with its folder/ });
     await assert.rejects(editor.delete("ann/a/secret"), { code: "forbidden" });
     assert.deepEqual(idsOf((await renamePrefix(ann, "ann/a/", "ann/b/")).endedGrants), [grant.id]);
+  },
+
+  async "delete-as-editor-beside-a-save"({ admin, ann, userOf, configure }) {
+    await configure({}, { prefix: "{sub}/" });
+    await fill(ann, ...Array.from({ length: 230 }, (_, at) => `ann/a/${100 + at}`));
+    const editor = userOf("bob").through(await ann.grants.create("ann/a/", EDITOR));
+    const deleteMany = editor.deleteMany.bind(editor);
+    let saved;
+    editor.deleteMany = async (...args) => {
+      saved ??= ann.put("ann/a/320", "saved");
+      await saved;
+      return deleteMany(...args);
+    };
+    assert.equal(await editor.deletePrefix("ann/a/"), 230);
+    assert.deepEqual(await sharingOf(admin), []);
   },
 
   async "delete-own-files-through-a-viewers-grant"({ admin, userOf, configure }) {
@@ -64,7 +80,7 @@ export const scenarios = {
     await fill(ann, "a/1");
     const grant = await admin.grants.create("a/drop/", VIEWER);
     for (const prefix of ["a/", "a/drop/"]) assert.deepEqual(await unshare(userOf("cat"), prefix), { ...NONE_ENDED, kept: 1 });
-    assert.deepEqual(await renamePrefix(userOf("cat"), "a/drop/", "hr/"), { moved: 0, remaining: 0, ...NONE_ENDED });
+    await assert.rejects(renamePrefix(userOf("cat"), "a/drop/", "hr/"), { code: "forbidden", message: /cannot move it/ });
     assert.deepEqual(await sharingOf(admin), [grant]);
     // Ann owns all the files around it.
     await renamePrefix(ann, "a/", "b/");

@@ -62,6 +62,37 @@ export const scenarios = {
     assert.deepEqual([await textAt(`${link.url}1`), await textAt(`${link.url}later`)], ["a/1", 404]);
   },
 
+  async "rename-of-own-files-shared-meanwhile"({ admin, userOf, configure }) {
+    await configure({}, ...COMMON);
+    const eve = userOf("eve");
+    await fill(eve, "a/doc");
+    const early = await admin.grants.create("a/", VIEWER);
+    const rename = eve.rename.bind(eve);
+    eve.rename = (...move) => admin.shares.create("a/doc").then(() => rename(...move));
+    await assert.rejects(renamePrefix(eve, "a/", "b/"), { code: "forbidden", message: /stays at the old name/ });
+    assert.deepEqual(await admin.grants.list(""), [{ ...early, path: "b/" }]);
+  },
+
+  async "cancelled-renames-decide-nothing"({ admin, userOf, configure }) {
+    await configure({}, ...COMMON);
+    const eve = userOf("eve");
+    const cancel = (store, from, to) => {
+      const dying = Object.assign(store, { rename: () => Promise.reject(new Error("died")) });
+      return assert.rejects(renamePrefix(dying, from, to), { message: "died" });
+    };
+    await fill(eve, "a/doc");
+    const grant = await admin.grants.create("a/", VIEWER);
+    await cancel(userOf("ann"), "a/", "b/");
+    await fill(userOf("bob"), "b/other");
+    await renamePrefix(eve, "a/", "c/");
+    assert.deepEqual(await sharingOf(admin), [{ ...grant, path: "c/" }]);
+
+    await cancel(userOf("eve"), "c/", "d/");
+    await fill(userOf("bob"), "c/other");
+    await assert.rejects(eve.deletePrefix("c/"), { code: "forbidden" });
+    assert.deepEqual(idsOf(await sharingOf(admin)), [grant.id]);
+  },
+
   async "rename-with-replayed-steps"({ admin, ann, userOf, configure }) {
     await configure({}, ...COMMON);
     const bob = userOf("bob");
@@ -72,10 +103,10 @@ export const scenarios = {
     const link = await ann.shares.createFolder("a/");
     await ann.grants.create("a/", { ...EDITOR, to: { user: "eve" } });
     const before = await sharingOf(admin);
-    await step(bob, announce);
+    await assert.rejects(step(bob, announce), { code: "forbidden" });
     // Enough files to push Ann's out of a listing of the first ones.
     await fill(bob, "b/doc", ...Array.from({ length: 64 }, (_, at) => `a/${at}`));
-    await step(bob, finish);
+    await assert.rejects(step(bob, finish), { code: "forbidden" });
     assert.deepEqual([await textAt(`${link.url}doc`), await sharingOf(admin)], ["a/doc", before]);
   },
 };

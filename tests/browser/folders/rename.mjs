@@ -133,17 +133,19 @@ export const scenarios = {
   },
 
   async "abandoned-then-undeleted"(test) {
-    const names = Array.from({ length: 33 }, (_, at) => `${10 + at}`);
+    // More files than one listing of a row shows.
+    const names = Array.from({ length: 65 }, (_, at) => `${10 + at}`);
     const calls = {
+      back: (a, b) => renamePrefix(test.ann, b, a),
       repeated: (a, b) => assert.rejects(renamePrefix(test.ann, a, b), { code: "condition-failed", key: `${a}secret` }),
       deleted: (_, b) => test.ann.deletePrefix(b),
       onwards: (_, b) => renamePrefix(test.ann, b, "ann/onwards/c/"),
       aside: (a) => renamePrefix(test.ann, a, "ann/aside/c/"),
     };
     for (const [root, call] of Object.entries(calls)) {
-      const { a, b, read } = await abandon(test, root, names, { moves: 33, settings: { trash: "1d" } });
+      const { a, b, read } = await abandon(test, root, names, { moves: 65, settings: { trash: "1d" } });
       await fill(test.ann, `${a}secret`);
-      await test.admin.trash.undelete(`${a}42`);
+      await Promise.all(names.map((name) => test.admin.trash.undelete(a + name)));
       assert.equal(await read(`${a}secret`), "forbidden");
       await call(a, b);
       for (const folder of [a, b, `ann/${root}/c/`]) assert.equal(await read(`${folder}secret`), "forbidden", root);
@@ -157,6 +159,22 @@ export const scenarios = {
       const [from, to] = root === "repeated" ? [a, b] : [b, a];
       assert.deepEqual((await renamePrefix(test.ann, from, to)).endedGrants, []);
       assert.deepEqual([await read(`${to}10`), await read(`${to}49`)], [`${a}10`, `${a}49`]);
+    }
+  },
+
+  async "stopped-large-then-edited"({ ann, userOf, configure }) {
+    await configure({}, { prefix: "{sub}/" });
+    for (const root of ["repeated", "undone"]) {
+      const a = `ann/${root}/a/`;
+      const b = `ann/${root}/b/`;
+      await fill(ann, ...Array.from({ length: 80 }, (_, at) => `${a}${10 + at}`));
+      const bob = userOf("bob").through(await ann.grants.create(a, VIEWER));
+      await assert.rejects(renamePrefix(ann, a, b, { onProgress: ({ moved }) => assert(moved < 40, "died") }), { message: "died" });
+      await ann.put(`${a}89`, "saved");
+      assert.equal(await textOf(bob, `${a}89`), "saved");
+      const [from, to] = root === "repeated" ? [a, b] : [b, a];
+      assert.deepEqual((await renamePrefix(ann, from, to)).endedGrants, []);
+      assert.deepEqual([await textOf(bob, `${to}30`), await textOf(bob, `${to}89`), await keysOf(ann, from)], [`${a}30`, "saved", []]);
     }
   },
 

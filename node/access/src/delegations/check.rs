@@ -14,6 +14,7 @@ use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::pending::PendingMove;
 use super::{Row, StoredGrant, StoredLink, Table};
 use crate::authenticator::Authenticator;
 use crate::authorizer::Authorizer;
@@ -127,10 +128,13 @@ impl InUse {
         let revoked =
             || Error::owned(R::REFUSAL, format!("the {} was revoked", R::NOUN)).because(Reason::Revoked);
         let read = table.get(id).await?;
+        if read.is_suspended && read.row.as_ref().and_then(R::pending).is_some_and(PendingMove::is_delete) {
+            return Err(Error::owned(R::REFUSAL, format!("the {} has ended with its folder", R::NOUN))
+                .because(Reason::Revoked));
+        }
         if read.is_suspended {
             let advice = "if that was interrupted, its owner must repeat it";
-            let message =
-                format!("the {} is suspended while its folder is renamed or deleted: {advice}", R::NOUN);
+            let message = format!("the {} is suspended while its folder is renamed: {advice}", R::NOUN);
             return Err(Error::owned(Code::Forbidden, message).because(Reason::Suspended));
         }
         let row = read.row.ok_or_else(revoked)?;

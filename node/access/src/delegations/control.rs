@@ -6,13 +6,10 @@ use holdfast_core::access::{Action, Backing, BucketPolicy, Path, Verb};
 use holdfast_core::error::Error;
 use holdfast_core::ids::BucketName;
 
-use super::pending::{FILES_MAX, files_at, list_files};
-use super::{Row, Table};
+use super::pending::{Found, search};
+use super::{Row, Step, Table};
 use crate::authorizer::Authorizer;
 use crate::context::RequestContext;
-
-/// Under `owner = true`, the owners of about the first 5,000 files decide. That bounds the work of a step.
-const OWNER_PAGES_MAX: usize = 40;
 
 /// One caller's rights over the delegations of a prefix.
 pub(super) struct Control<'a> {
@@ -33,23 +30,36 @@ enum Ownership {
 
 impl<'a> Control<'a> {
     /// Whether the caller may end or move the row, which is under the prefix or on its way there.
-    pub(super) async fn covers<R: Row>(&self, table: &Table<R>, row: &R) -> Result<bool, Error> {
+    pub(super) async fn covers<R: Row>(
+        &self,
+        table: &Table<R>,
+        row: &R,
+        step: Step<'_>,
+    ) -> Result<bool, Error> {
         let target = row.pending().filter(|pending| !pending.is_delete()).map(|pending| &*pending.to);
-        let paths = || [row.path()].into_iter().chain(target);
-        let Some(inside) = paths().find(|path| path.starts_with(self.prefix)) else { return Ok(false) };
+        let Some(inside) = [row.path()].into_iter().chain(target).find(|path| path.starts_with(self.prefix))
+        else {
+            return Ok(false);
+        };
         match self.right_to(Verb::Delete, inside) {
             Backing::Nothing => return Ok(false),
             Backing::All => return Ok(true),
             Backing::OwnObjects => {}
         }
-        // The caller owned the files then. By now they may have moved, and others may have added theirs.
-        if row.pending().is_some_and(|pending| pending.announcer == self.pseudonym()) {
+        // The caller owned the files at the announcement. Since then they have moved, and others may have added theirs.
+        let has_announced = row.pending().is_some_and(|pending| pending.announcer == self.pseudonym());
+        if has_announced && matches!(step, Step::Finish(_)) {
             return Ok(true);
         }
         let is_folder = row.delegation()?.path.is_folder();
-        let mut ownership = Ownership::NoFiles;
-        for path in paths() {
-            ownership = ownership.max(self.ownership(table, &Path::new(path.to_owned(), is_folder)).await?);
+        let path_of = |text: &str| Path::new(text.to_owned(), is_folder);
+        let mut ownership = self.ownership(table, &path_of(row.path())).await?;
+        let is_empty = ownership == Ownership::NoFiles;
+        if has_announced && is_empty {
+            return Ok(true);
+        }
+        if let Some(target) = target.filter(|_| is_empty || inside != row.path()) {
+            ownership = ownership.max(self.ownership(table, &path_of(target)).await?);
         }
         if ownership != Ownership::NoFiles {
             return Ok(ownership == Ownership::Own);
@@ -80,28 +90,14 @@ impl<'a> Control<'a> {
         self.authorizer.pseudonym(&self.context.principal) as u64
     }
 
+    /// Of a large folder, the first files decide.
     async fn ownership<R: Row>(&self, table: &Table<R>, path: &Path) -> Result<Ownership, Error> {
-        let list = |after: Option<String>| async move {
-            let after = after.as_deref();
-            list_files(&*table.backend, self.bucket, path.as_str(), after, 2 * FILES_MAX, table.deadline)
-                .await
-        };
-        let is_bucket = path.as_str().is_empty();
-        let mut files = if is_bucket { list(None).await? } else { files_at(table, path).await? };
-        if files.listed.is_empty() {
-            return Ok(Ownership::NoFiles);
-        }
-        for page in 1.. {
-            let has_more = std::mem::take(&mut files.has_more);
-            if !files.belong_to(self.context.principal.owner()) {
-                return Ok(Ownership::Foreign);
-            }
-            if !has_more || page == OWNER_PAGES_MAX {
-                break;
-            }
-            files = list(files.listed.pop().map(|file| file.name)).await?;
-        }
-        Ok(Ownership::Own)
+        let owner = self.context.principal.owner();
+        Ok(match search(table, path, |files| files.not_owned_by(owner)).await? {
+            Found::NoFiles => Ownership::NoFiles,
+            Found::NoMatch | Found::NoMatchSoFar => Ownership::Own,
+            Found::File(_) => Ownership::Foreign,
+        })
     }
 
     fn right_to(&self, verb: Verb, path: &str) -> Backing {

@@ -16,7 +16,7 @@ use node_settings::document::Snapshot;
 
 use super::control::Control;
 use super::maker::remake;
-use super::pending::{PendingMove, Settled, files_at, list_files};
+use super::pending::{Found, PendingMove, Settled, files_at, list_files, search};
 use super::{Row, StoredGrant, StoredLink, Table, index};
 use crate::authorizer::Authorizer;
 use crate::context::RequestContext;
@@ -62,7 +62,7 @@ pub struct Position {
 #[derive(Default)]
 pub struct Report {
     pub ended: v1::EndedSharing,
-    /// The delegations that stay, at least until their files are gone.
+    /// The delegations that stay: after a delete at least until their files are gone, and after a rename for good.
     pub kept: u64,
     /// The key of a file that a moved delegation would expose. The rename must not go on.
     pub exposed: Option<String>,
@@ -93,6 +93,8 @@ struct Sides {
     target: Files,
     /// The files at the old path may be a later folder's.
     is_suspended: bool,
+    /// If it is suspended: the name of a file at the old path that was not there at the announcement.
+    newcomer: Option<String>,
 }
 
 impl FolderSharing<'_> {
@@ -140,7 +142,7 @@ impl FolderSharing<'_> {
             let read = table.read(index::id_in(key)).await?;
             let Some(mut row) = read.row.clone() else { return Ok(None) };
             let is_listed = table.is_listed(&row, key, self.prefix);
-            let is_controlled = self.control().covers(table, &row).await?;
+            let is_controlled = self.control().covers(table, &row, step).await?;
             let is_moving_in = is_controlled && !row.path().starts_with(self.prefix);
             let is_suspended = match self.settle(table, step, &row, is_moving_in).await? {
                 Settled::Unchanged => false,
@@ -156,10 +158,13 @@ impl FolderSharing<'_> {
                 Step::End if is_controlled => self.judge_end(table, &row).await?,
                 Step::End if self.control().concerns(&row) => Verdict::Keep,
                 Step::End => Verdict::Skip,
-                _ if !is_controlled => Verdict::Skip,
+                _ if !is_controlled => Verdict::Keep,
                 _ if row.pending().is_some_and(PendingMove::is_delete) => Verdict::End,
                 Step::Announce(to) => {
-                    let sides = Sides { is_suspended, ..self.sides(table, &row, to).await? };
+                    let mut sides = Sides { is_suspended, ..self.sides(table, &row, to).await? };
+                    if is_suspended && let Found::File(name) = newcomer_of(table, &row).await? {
+                        sides.newcomer = Some(name);
+                    }
                     self.judge_announcement(&row, self.announced(&row, step), sides)?
                 }
                 Step::Finish(to) => {
@@ -220,8 +225,8 @@ impl FolderSharing<'_> {
                 if pending.is_returning {
                     return Ok(Settled::Unchanged);
                 }
-                let source = files_at(table, &row.delegation()?.path).await?;
-                if is_suspended && pending.departure().newcomer_in(&source).is_some() {
+                if is_suspended && !matches!(newcomer_of(table, &row).await?, Found::NoFiles | Found::NoMatch)
+                {
                     return Ok(settled);
                 }
                 pending.is_returning = true;
@@ -255,7 +260,7 @@ impl FolderSharing<'_> {
         earlier: Option<&PendingMove>,
         sides: Sides,
     ) -> Result<Verdict, Error> {
-        let Sides { to, source, target, is_suspended } = sides;
+        let Sides { to, source, target, is_suspended, newcomer } = sides;
         let resumed = earlier
             .map(PendingMove::departure)
             .filter(|it| it.has_arrived(&source, &target, Likeness::Content));
@@ -268,11 +273,8 @@ impl FolderSharing<'_> {
         {
             return Ok(Verdict::Exposes(to + &file.name));
         }
-        if is_suspended
-            && let Some(departure) = moved.as_ref().and(resumed.as_ref())
-            && let Some(file) = departure.newcomer_in(&source)
-        {
-            return Ok(Verdict::Exposes([row.path(), &file.name].concat()));
+        if let Some(name) = newcomer.filter(|_| moved.is_some() && resumed.is_some()) {
+            return Ok(Verdict::Exposes([row.path(), &name].concat()));
         }
         let was_always_empty =
             source.listed.is_empty() && row.pending().is_some_and(|it| it.departure().witnesses.is_empty());
@@ -339,7 +341,7 @@ impl FolderSharing<'_> {
         let to = [folder, &row.path()[self.prefix.len()..]].concat();
         let new = Path::new(to.clone(), old.is_folder());
         let (source, target) = try_join(files_at(table, &old), files_at(table, &new)).await?;
-        Ok(Sides { to, source, target, is_suspended: false })
+        Ok(Sides { to, source, target, is_suspended: false, newcomer: None })
     }
 
     /// The row's pending move, if it belongs to this rename.
@@ -408,4 +410,10 @@ impl FolderSharing<'_> {
             principal.log_action(&format!("{action} {}", R::NOUN), &subject);
         }
     }
+}
+
+/// Looks for a file at the row's path that was not there when its move was announced.
+async fn newcomer_of<R: Row>(table: &Table<R>, row: &R) -> Result<Found, Error> {
+    let departure = row.pending().map(PendingMove::departure).unwrap_or_default();
+    search(table, &row.delegation()?.path, |files| departure.newcomer_in(files)).await
 }

@@ -16,6 +16,8 @@ use super::table::{Row, Table};
 
 /// The files that are read at each of a delegation's paths: its witnesses, and as many that were added among them.
 pub(super) const FILES_MAX: usize = 2 * WITNESSES_MAX;
+/// A search of a folder reads about 5,000 files. That bounds the work of a step.
+const SEARCH_PAGES_MAX: usize = 40;
 /// Each use of a row with a pending move costs a listing. So the move is forgotten if no file has arrived after this time.
 const ABANDONED_MS: u64 = 12 * 3_600_000;
 
@@ -66,6 +68,16 @@ pub(super) enum Settled<R> {
     Changed(R),
     /// Neither path is known to hold the shared files, so the row opens nothing until a call on its folder decides.
     Suspended,
+}
+
+/// The result of a [`search`].
+pub(super) enum Found {
+    NoFiles,
+    /// The name of the first match.
+    File(String),
+    NoMatch,
+    /// The folder has more files than were read, and none of those matches.
+    NoMatchSoFar,
 }
 
 impl PendingMove {
@@ -139,7 +151,7 @@ impl<R: Row> Settled<R> {
         let source = files_at(table, &path).await?;
         let has_left = departure.has_left(&source);
         // The call still needs its own grant, unless the old name is in use again.
-        let is_needed = pending.is_in_use && departure.has_no_later_file(&source);
+        let is_needed = pending.is_in_use && source.listed.is_empty();
         if !is_abandoned && (!has_left || is_needed) {
             return Ok(Self::Unchanged);
         }
@@ -181,6 +193,40 @@ async fn was_never_begun<R: Row>(
         }
     }
     Ok(true)
+}
+
+/// Looks through the files at a path. `find` answers the first match of a page.
+pub(super) async fn search<R: Row>(
+    table: &Table<R>,
+    path: &Path,
+    find: impl Fn(&Files) -> Option<&File>,
+) -> Result<Found, Error> {
+    let list = |after: Option<String>| async move {
+        list_files(
+            &*table.backend,
+            &table.bucket,
+            path.as_str(),
+            after.as_deref(),
+            2 * FILES_MAX,
+            table.deadline,
+        )
+        .await
+    };
+    let is_bucket = path.as_str().is_empty();
+    let mut files = if is_bucket { list(None).await? } else { files_at(table, path).await? };
+    if files.listed.is_empty() {
+        return Ok(Found::NoFiles);
+    }
+    for _ in 0..SEARCH_PAGES_MAX {
+        if let Some(file) = find(&files) {
+            return Ok(Found::File(file.name.clone()));
+        }
+        if !files.has_more {
+            return Ok(Found::NoMatch);
+        }
+        files = list(files.listed.pop().map(|file| file.name)).await?;
+    }
+    Ok(Found::NoMatchSoFar)
 }
 
 /// The file at a path, or the first files in it.

@@ -32,6 +32,12 @@ pub(super) struct Cursor {
     /// The files that were still in the old folder after the moves.
     #[prost(uint64, tag = "8")]
     pub(super) remaining: u64,
+    /// A move frees quota that later ones may need, so no file is held back.
+    #[prost(bool, tag = "9")]
+    pub(super) moves_in_order: bool,
+    /// The last phase has met sharing that the caller may not move.
+    #[prost(bool, tag = "10")]
+    pub(super) leaves_sharing: bool,
 }
 
 /// The phases of a rename, in order.
@@ -40,9 +46,11 @@ pub(super) enum Phase {
     CheckFiles = 0,
     CheckSharing = 1,
     Announce = 2,
-    MoveFiles = 3,
-    Finish = 4,
-    Done = 5,
+    /// All but the first files.
+    MoveMost = 3,
+    MoveRest = 4,
+    Finish = 5,
+    Done = 6,
 }
 
 /// What the checked files need of one quota.

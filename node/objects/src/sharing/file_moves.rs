@@ -153,6 +153,7 @@ impl FileMoves<'_> {
                     is_within: planned.from.starts_with(prefix),
                     replaces_copy: pair.target.is_some(),
                 };
+                cursor.moves_in_order |= relocation.added_bytes() < 0;
                 let added = added.entry(prefix.to_owned()).or_default();
                 *added = added.saturating_add(relocation.added_bytes());
                 let Some(free) = limit.checked_sub(usage[prefix].saturating_add_signed(*added)) else {

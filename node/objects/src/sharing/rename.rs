@@ -1,7 +1,7 @@
 //! The phases of a folder's rename. The node decides everything, and the client only makes the moves that it is handed.
 
 use holdfast_core::access::Verb;
-use holdfast_core::access::relocation::WITNESSES_MAX;
+use holdfast_core::access::relocation::{FILES_HELD_BACK, WITNESSES_MAX};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::limit::Limit;
@@ -17,10 +17,17 @@ use crate::permits::Permits;
 
 const CHECKED_FILES: Limit = Limit::new("files in a check of a rename", 500, 1);
 const MOVED_FILES: Limit = Limit::new("files in a step of a rename", WITNESSES_MAX, 1);
+const HELD_BACK: Limit = Limit::new("files that a rename moves last", FILES_HELD_BACK, 1);
 const EXPOSES: Error = Error::new(
     Code::ConditionFailed(None),
     "a moved grant or share link could open files that it does not open now, such as this: move them away, or \
      revoke it. If an interrupted rename has moved the file, rename the new folder back first",
+);
+
+const LEAVES_SHARING: Error = Error::new(
+    Code::Forbidden,
+    "somebody else's grant or share link in this folder opens no file of yours, so you cannot move it: it stays at the old name \
+     until its maker revokes it",
 );
 
 /// One request of a rename.
@@ -70,8 +77,8 @@ impl<'a> Rename<'a> {
             Phase::CheckFiles => self.check_files().await.map(|()| 0),
             Phase::CheckSharing if self.dry_run => self.visit_sharing(Step::Announce(to), Phase::Done).await,
             Phase::CheckSharing => self.visit_sharing(Step::Announce(to), Phase::Announce).await,
-            Phase::Announce => self.visit_sharing(Step::Announce(to), Phase::MoveFiles).await,
-            Phase::MoveFiles => self.hand_out_moves().await.map(|()| 0),
+            Phase::Announce => self.visit_sharing(Step::Announce(to), Phase::MoveMost).await,
+            Phase::MoveMost | Phase::MoveRest => self.hand_out_moves().await.map(|()| 0),
             Phase::Finish => self.visit_sharing(Step::Finish(to), Phase::Done).await,
             Phase::Done => Ok(0),
         };
@@ -116,6 +123,9 @@ impl<'a> Rename<'a> {
     }
 
     async fn hand_out_moves(&mut self) -> Result<(), Obstacle> {
+        if self.cursor.phase() == Phase::MoveMost && self.cursor.after.is_none() {
+            self.hold_back().await?;
+        }
         let limit = if self.cursor.moves_singly { 1 } else { MOVED_FILES.get() };
         for pair in self.files.next_few(&mut self.cursor.after, limit).await? {
             let planned = self.files.move_of(&pair).map_err(|mut obstacle| {
@@ -126,7 +136,19 @@ impl<'a> Rename<'a> {
             self.response.moves.push(planned?);
         }
         if self.cursor.after.is_none() {
-            self.cursor.set_phase(Phase::Finish);
+            let has_held_back = self.cursor.phase() == Phase::MoveMost;
+            self.cursor.set_phase(if has_held_back { Phase::MoveRest } else { Phase::Finish });
+        }
+        Ok(())
+    }
+
+    /// Leaves the first files for a second pass: see [`FILES_HELD_BACK`].
+    async fn hold_back(&mut self) -> Result<(), Error> {
+        let mut first = self.files.list(self.files.from, None, HELD_BACK.get()).await?;
+        if first.has_more && !self.cursor.moves_in_order {
+            self.cursor.after = first.listed.pop().map(|file| file.name);
+        } else {
+            self.cursor.set_phase(Phase::MoveRest);
         }
         Ok(())
     }
@@ -145,6 +167,11 @@ impl<'a> Rename<'a> {
         let report = folder.page(step, self.cursor.sharing.take()).await?;
         if report.exposed.is_some() {
             return Err(Obstacle { key: report.exposed, error: EXPOSES.into() });
+        }
+        // Once the files have moved, the other rows must still follow them.
+        self.cursor.leaves_sharing |= report.kept > 0;
+        if self.cursor.leaves_sharing && (phase != Phase::Finish || report.next.is_none()) {
+            return Err(Obstacle { key: Some((*from).to_owned()), error: LEAVES_SHARING.into() });
         }
         // The announcement repeats what the check has found.
         self.response.ended = (next != Phase::Announce).then_some(report.ended);

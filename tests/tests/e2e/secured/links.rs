@@ -346,3 +346,23 @@ fn links_move_and_end_with_a_large_folder_of_own_files() {
         assert_eq!(statuses(), [401; 2]);
     });
 }
+
+/// The folder has several pages, so the grant is checked again after the files that its row remembers could have gone.
+#[test]
+fn an_editor_deletes_a_large_folder_and_so_ends_the_grant() {
+    play(async {
+        let rules = "[[allow]]\nprefix = '{sub}/'\nverbs = ['read', 'list', 'create', 'replace', 'delete', 'grant']\n";
+        let bed = Bed::start(1, rules, &[]).await;
+        let alice = bed.user("alice");
+        for number in 0..210 {
+            put(&alice, &format!("alice/a/{number}")).await;
+        }
+        let options = holdfast::GrantOptions::invitation(holdfast::Role::Editor);
+        let grant = alice.grant("b", "alice/a/", options).await.unwrap();
+        let bob = bed.user("bob");
+        bob.accept_grant("b", &grant.invitation.unwrap()).await.unwrap();
+
+        assert_eq!(bob.through("b", &grant.id).unwrap().delete_prefix("b", "alice/a/").await.unwrap(), 210);
+        assert_eq!(alice.grants("b", "alice/").await.unwrap(), []);
+    });
+}
