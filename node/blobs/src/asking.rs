@@ -83,7 +83,8 @@ pub(crate) async fn ask_majority<A: Future<Output = Result<Reply, LinkError>>>(
                 false => Err(refusal.cloned().or(overloaded).unwrap_or_else(unanswered)),
             };
         };
-        busy.remove(&node);
+        let was_asked = busy.remove(&node);
+        assert!(was_asked && !done.contains_key(&node), "a replica counts once, for one open request");
         refused.remove(&node);
         match reply {
             Ok(Reply::Error(detail)) => {

@@ -78,6 +78,11 @@ impl LocalBlobs {
         claims.entry(id).or_default().clone()
     }
 
+    /// Whether some task has the upload to itself, so that no chunk is written and nothing is removed meanwhile.
+    pub(crate) fn is_claimed(&self, id: UploadId) -> bool {
+        self.claims.lock().get(&id).is_some_and(|claim| claim.try_read().is_err())
+    }
+
     /// Whether somebody waits for its claim: an accept, say, without which the object cannot be read.
     pub(crate) fn is_awaited(&self, id: UploadId) -> bool {
         // The map has one, and so has who holds it.
@@ -180,6 +185,7 @@ impl LocalBlobs {
 
     /// A record of `register` names it, or did a moment ago.
     pub(crate) async fn on_named(&self, body: &LargeBody, register: &ObjectName) {
+        debug_assert!(self.is_claimed(body.upload), "a body cannot be removed while its record is stored");
         // In this order: another record may replace it at any moment.
         self.release(body.upload);
         if !self.is_named_by(register, body).await && !self.names(body).await {

@@ -84,6 +84,7 @@ impl Sealer {
 
     /// Makes an upload durable. What is missing comes from others.
     pub(crate) async fn seal(&self, body: &LargeBody, fetching: Fetching) -> Result<(), UploadError> {
+        debug_assert!(self.blobs.is_claimed(body.upload), "an upload cannot change while it is sealed");
         self.blobs.on_used(body.upload, Some(&body.name));
         let sealed = loop {
             let sealed = self.blobs.files.seal(body).await;

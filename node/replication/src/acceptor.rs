@@ -105,7 +105,17 @@ impl Acceptor {
         let hint = (!name.bucket.is_shadow()).then(|| (self.hints.clone(), name.clone()));
         let (backlog, ballot, wait_ms) =
             (self.backlog.clone(), *ballot, self.backlog.wait_ms(name, *ballot, record));
+        let is_accept = matches!(op, ReplicaOp::Accept { .. });
         let on_done = move |answer| {
+            match &answer {
+                Ok(ReplicaAnswer::Refused(promised)) if is_accept => {
+                    assert!(*promised > ballot.term, "only a later promise refuses a proposal");
+                }
+                Ok(ReplicaAnswer::Superseded(held)) => {
+                    assert!(*held > ballot, "only a later ballot supersedes one");
+                }
+                _ => {}
+            }
             if let (Ok(ReplicaAnswer::Stored), Some((hints, name))) = (&answer, hint) {
                 backlog.on_stored(&name, ballot, wait_ms);
                 if Queue::of(&name).is_none() {
@@ -221,11 +231,17 @@ impl Acceptor {
             return reply(Reply::Prepare(v1::PrepareReply { items: Vec::new(), config_unknown }));
         }
         let asked = items.clone();
+        let store = self.store.clone();
         let ops = items.into_iter().map(|(partition, term)| ReplicaOp::Prepare { partition, term });
         self.store.try_submit(ops.collect(), move |answers| {
             let promised =
                 asked.into_iter().zip(answers).filter_map(|((partition, asked), answer)| match answer {
                     Ok(ReplicaAnswer::Promised { term, holds, purged }) => {
+                        assert!(term >= asked, "a replica promises the asked term, or names a later one");
+                        debug_assert!(
+                            store.promised(partition) >= term,
+                            "a promise is reported once it is durable"
+                        );
                         if term == asked {
                             on_promised(partition, term);
                         }

@@ -234,7 +234,8 @@ impl Proposer {
                 sometimes!("a node leaves the lead to another one that has just taken it");
                 return Answer::NotLeader(cell.leader.highest());
             }
-            cell.waiting.insert(token, sender);
+            let earlier = cell.waiting.insert(token, sender);
+            assert!(earlier.is_none(), "each request has a token of its own");
             let mut effects = Vec::new();
             cell.leader.begin(token, name, request, &mut effects);
             let waiting = cell.leader.is_waiting();
@@ -356,6 +357,7 @@ impl Proposer {
 
     fn perform(self: &Arc<Self>, partition: Partition, effect: Effect) {
         self.audit.tell_effect(&effect);
+        self.assert_may_send(partition, &effect);
         match effect {
             Effect::Prepare { to, term } if to == self.cluster.me => {
                 self.prepare_here(vec![(partition, term)]);
@@ -400,12 +402,29 @@ impl Proposer {
         }
     }
 
+    /// A leader speaks only in a term of its own, and only once its own promise of that term is durable. Otherwise it could reuse a
+    /// ballot after a restart.
+    fn assert_may_send(&self, partition: Partition, effect: &Effect) {
+        let term = match effect {
+            Effect::Answer { .. } => return,
+            Effect::Prepare { to, .. } if *to == self.cluster.me => return,
+            Effect::Prepare { term, .. } => *term,
+            Effect::Learn { name, term, .. } | Effect::Accept { name, ballot: Ballot { term, .. }, .. } => {
+                debug_assert_eq!(name.partition(), partition, "a leader serves the keys of one partition");
+                *term
+            }
+        };
+        assert_eq!(term.node, self.cluster.me, "a leader uses only its own terms");
+        debug_assert!(self.store.promised(partition) >= term, "a leader's own promise is durable first");
+    }
+
     /// Promises these terms, of its own, with one sync. What the others are then asked travels together.
     fn prepare_here(self: &Arc<Self>, asked: Vec<(Partition, Term)>) {
         let prepare =
             |(partition, term): &(Partition, Term)| ReplicaOp::Prepare { partition: *partition, term: *term };
         let this = self.clone();
         self.store.try_submit(asked.iter().map(prepare).collect(), move |answers| {
+            assert_eq!(answers.len(), asked.len(), "the store answers each prepare");
             let me = this.cluster.me;
             let mut prepares: BTreeMap<NodeId, Vec<v1::prepare::Item>> = BTreeMap::new();
             for ((partition, term), answer) in asked.into_iter().zip(answers) {
@@ -424,6 +443,7 @@ impl Proposer {
                 };
                 effects.retain(|effect| {
                     let Effect::Prepare { to, term } = effect else { return true };
+                    this.assert_may_send(partition, effect);
                     prepares.entry(*to).or_default().push(prepare_item(partition, *term));
                     false
                 });

@@ -196,6 +196,10 @@ impl QuorumReader {
             heard = loop {
                 match step {
                     ReadStep::Chosen(ballot, holder) => {
+                        debug_assert!(
+                            is_held_by_quorum(quorum, ballot, &copies),
+                            "a read shows only what a quorum holds"
+                        );
                         self.audit.tell_read(quorum, name, ballot, &copies);
                         let chosen = (ballot, holder, known);
                         return self.take(quorum, name, head_only, chosen, copies, deadline).await;
@@ -312,4 +316,13 @@ impl QuorumReader {
             sleep(RETRY_PAUSE).await;
         }
     }
+}
+
+/// Whether enough of these copies have the ballot, or for [`Ballot::ZERO`] no record that counts.
+fn is_held_by_quorum(quorum: &Quorum, ballot: Ballot, copies: &[(NodeId, Held)]) -> bool {
+    let counted =
+        |node, copy: &Held| copy.as_ref().map_or(Ballot::ZERO, |(held, _)| quorum.counted(node, *held));
+    quorum.is_chosen(ballot, |voter| {
+        copies.iter().any(|(node, copy)| *node == voter && counted(voter, copy) == ballot)
+    })
 }

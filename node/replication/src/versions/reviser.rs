@@ -144,6 +144,7 @@ impl Steps<'_> {
     fn request(&self, clock: Clock, prepared: Option<Prepared>) -> Request {
         let (Mutation { op, condition, .. }, attempt, unix_ms) =
             (self.write.mutation, self.attempt, clock.stamp_unix_ms);
+        assert!(!self.is_plain || self.write.notice.is_none(), "an event is chosen with its write");
         match self.write.change.clone() {
             Change::Write { mut object, .. } if self.is_plain => {
                 if object.modified_unix_ms == 0 {

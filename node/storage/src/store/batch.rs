@@ -395,6 +395,11 @@ impl<'a> Batch<'a> {
         value: &Encoded,
         installed: bool,
     ) {
+        assert!(accepted.as_ref().is_none_or(|held| held.ballot < ballot), "a key's ballot only rises");
+        debug_assert!(
+            installed || self.promised(partition) == ballot.term,
+            "a replica accepts in the term that it has promised"
+        );
         let before = accepted.as_ref().and_then(|accepted| accepted.counted);
         self.recount(key, partition, before, Counted::of(key, &value.head));
         let logged_bytes = accepted.as_ref().map_or(0, |accepted| accepted.logged_bytes);
@@ -462,6 +467,12 @@ impl<'a> Batch<'a> {
             released_bytes,
             ..
         } = self;
+        let changes_nothing = promises.is_empty() && purges.is_empty() && records.is_empty();
+        assert_eq!(
+            changes_nothing,
+            frame.len() == FRAME_HEADER_BYTES,
+            "every published change is in the log"
+        );
         if frame.capacity() / 2 > frame.len() {
             frame.shrink_to_fit();
         }
@@ -471,6 +482,7 @@ impl<'a> Batch<'a> {
             let mut published = shared.published.write();
             let published = &mut *published;
             for (partition, term) in promises {
+                assert!(term > published.promised[partition.index()], "a promise only rises");
                 published.promised[partition.index()] = term;
                 published.memtable.active.promise(partition, term);
             }

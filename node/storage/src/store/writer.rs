@@ -179,6 +179,7 @@ impl Writer {
                     drop(room);
                     done.answer(answers.by_ref().take(tasks.len()).collect());
                 }
+                assert!(answers.next().is_none(), "each answer belongs to one operation");
             }
             // What needs no room, or less, still goes: each for itself.
             Err(StoreError::DiskFull) => {
@@ -227,6 +228,11 @@ impl Writer {
             count(&counters.log_bytes, batch.frame().len() as u64);
         }
         let has_facts = batch.has_facts();
+        assert_eq!(
+            has_facts,
+            self.wal.position() != position,
+            "a change is published once its frame is synced"
+        );
         let answers = batch.publish(position);
         if has_facts {
             self.shared.look_for_room();

@@ -135,6 +135,7 @@ impl Wal {
         frame: &mut Vec<u8>,
     ) -> Result<(), WalError> {
         self.cut_tail()?;
+        assert!(frame.len() > frame::FRAME_HEADER_BYTES, "a frame has at least one fact");
         frame::seal(frame, &self.segment, self.end, self.sequence);
         if body_bytes_max > FILL_BODY_BYTES_MAX || frame.len() > FILL_FRAME_BYTES_MAX {
             self.fills_from = self.sequence + FILL_PAUSE_FRAMES;
