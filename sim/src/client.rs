@@ -1,6 +1,6 @@
 //! A real client on a simulated host, whose operations are written down.
 
-mod body;
+pub(crate) mod body;
 mod copies;
 mod copy;
 mod http;
@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use crate::ambient::{SimAmbient, WallClock};
 use crate::browser::web::{Doubled, Web};
 use crate::browser::{Browser, PutParts};
-use crate::history::{Action, Held, History, OpNumber, Seen};
+use crate::history::{Action, History, OpNumber, Seen};
 use crate::host::HostId;
 use crate::net::SimNet;
 use crate::oracles::Oracles;
@@ -524,21 +524,11 @@ impl SimClient {
     }
 
     fn meaning(&self, error: &Error) -> Seen {
-        match error.code() {
-            Code::ConditionFailed(Some(version)) => Seen::ConditionFailed(Held::Object(*version)),
-            Code::ConditionFailed(None) => Seen::ConditionFailed(Held::Absent(error.version())),
-            Code::OutcomeUnknown => {
-                self.note(error);
-                Seen::Unknown
-            }
-            Code::NotFound => {
-                panic!("{} is told of a mutation that there is no such object: {error}", self.name)
-            }
-            _ => {
-                self.note(error);
-                Seen::Nothing
-            }
+        let seen = Seen::of_refusal(error);
+        if !matches!(seen, Seen::ConditionFailed(_)) {
+            self.note(error);
         }
+        seen
     }
 
     fn note(&self, error: &Error) {

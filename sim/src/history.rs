@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast::{Condition, Version};
+use holdfast::{Code, Condition, Error, Version};
 use parking_lot::Mutex;
 
 use crate::hooks;
@@ -55,6 +55,19 @@ pub enum Seen {
     Absent(Option<Version>),
     /// The listing did not show the key. It says nothing of tombstones.
     Unlisted,
+}
+
+impl Seen {
+    /// What the error of a put or delete says about its effect.
+    pub(crate) fn of_refusal(error: &Error) -> Self {
+        match error.code() {
+            Code::ConditionFailed(Some(version)) => Self::ConditionFailed(Held::Object(*version)),
+            Code::ConditionFailed(None) => Self::ConditionFailed(Held::Absent(error.version())),
+            Code::OutcomeUnknown => Self::Unknown,
+            Code::NotFound => panic!("a mutation is told that there is no such object: {error}"),
+            _ => Self::Nothing,
+        }
+    }
 }
 
 /// What a key held.

@@ -51,6 +51,11 @@ pub fn is_full() -> bool {
     env::var_os("HOLDFAST_FULL").is_some_and(|value| value != "0")
 }
 
+/// The trace that is compared with another process's. `None`: this process runs no such test.
+pub(crate) fn running_trace() -> Option<Trace> {
+    RUNNING.try_lock().ok()?.clone()
+}
+
 /// Runs `body` with one seed: once, or [`twice`] at full size.
 pub fn scenario(test: &str, seed: u64, body: fn(u64, Trace)) {
     let name = test_name(test);
@@ -108,7 +113,7 @@ pub fn sweep(test: &str, seeds: Range<u64>, compared: u64, body: fn(u64, Trace))
                 return;
             }
             let mut result = run(&test, seed);
-            if seed < seeds.start + compared
+            if seed - seeds.start < compared
                 && let Ok(first) = &result
             {
                 result = run(&test, seed).and_then(|second| {
@@ -250,8 +255,7 @@ fn child(seed: u64, body: fn(u64, Trace)) {
 /// Tasks run on a runtime, which swallows panics: end the process instead.
 fn fail_on_any_panic() {
     panic::set_hook(Box::new(|info| {
-        let trace = RUNNING.try_lock().ok().and_then(|running| running.clone());
-        if let Some(trace) = &trace {
+        if let Some(trace) = running_trace() {
             for line in trace.last_lines(LINES_SHOWN) {
                 eprintln!("{line}");
             }
@@ -278,6 +282,25 @@ macro_rules! scenario {
                 world.finish();
             }
             $crate::isolate::scenario(concat!(module_path!(), "::", stringify!($name)), 1, body);
+        }
+    };
+}
+
+/// A test on turmoil: `reproducible!(name, 0..3, |seed| { … Ok(()) })`. Each seed runs in two processes, in which the seed also decides the
+/// system's time and randomness. The test fails unless the traces of their [`Cluster`](crate::hosts::Cluster)s are equal.
+#[macro_export]
+macro_rules! reproducible {
+    ($(#[$meta:meta])* $name:ident, $seeds:expr, |$seed:ident| $body:expr) => {
+        $(#[$meta])*
+        #[test]
+        fn $name() {
+            fn run($seed: u64) -> $crate::hosts::turmoil::Result {
+                $body
+            }
+            let test = concat!(module_path!(), "::", stringify!($name));
+            $crate::isolate::sweep(test, $seeds, u64::MAX, |seed, _| {
+                run(seed).unwrap_or_else(|error| panic!("{error}"));
+            });
         }
     };
 }

@@ -10,7 +10,7 @@ use super::TEXT;
 const END: u8 = b'|';
 
 /// What a put writes: its text, and `filler` more bytes.
-pub(super) fn body_of(text: &str, filler: usize) -> Bytes {
+pub(crate) fn body_of(text: &str, filler: usize) -> Bytes {
     let mut body = Vec::with_capacity(text.len() + 1 + filler + size_of::<u64>());
     body.extend(text.as_bytes());
     body.push(END);
@@ -44,7 +44,7 @@ pub(super) fn text_of(metadata: &BTreeMap<String, String>) -> String {
 }
 
 /// The text of a body, which is as it was written.
-pub(super) fn text_in(body: &[u8]) -> String {
+pub(crate) fn text_in(body: &[u8]) -> String {
     let end = body.iter().position(|byte| *byte == END).unwrap_or(0);
     let text = String::from_utf8_lossy(&body[..end]).into_owned();
     let written = body_of(&text, body.len().saturating_sub(end + 1));

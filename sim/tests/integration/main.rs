@@ -26,6 +26,7 @@ mod most_copies_lost;
 mod moves;
 mod multipart_completes_once;
 mod nodes_serve_without_the_registry;
+mod on_turmoil;
 mod one_wrong_clock;
 mod operators_at_once;
 mod quotas_hold;
