@@ -46,13 +46,15 @@ pub enum Family {
 }
 
 impl Family {
-    /// Of 32 seeds, five are mixed, two have two sites and one is upkeep. The other families share the rest equally.
+    /// Of 64 seeds, five are mixed, four have two sites and two are upkeep. The exact model's calm plans get five, and the
+    /// other families share the rest equally with them.
     pub fn of(seed: u64) -> Self {
         let all = <Self as clap::ValueEnum>::value_variants();
         match seed % 16 {
             15 => Self::TwoSites,
             11 if seed % 32 == 27 => Self::Upkeep,
-            3 | 7 | 11 => Self::Mixed,
+            3 | 7 | 11 if seed % 64 < 32 => Self::Mixed,
+            3 | 7 | 11 => Self::Api,
             _ => all[((seed - seed / 4) % (all.len() as u64 - 3)) as usize],
         }
     }
@@ -189,7 +191,7 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
                 plan,
                 Verb::Api,
                 audit::calls(),
-                if family == Family::Api { 200 } else { 120 },
+                if family == Family::Api { 400 } else { 120 },
                 &[0],
                 random,
             );
