@@ -296,6 +296,7 @@ impl Outcome {
             ops: crate::history::asked(),
             settled: 0,
             fired: crate::fired::fired().into_iter().map(|(kind, times)| (kind.to_owned(), times)).collect(),
+            excuses: crate::excuses::uses(),
             recovery_ms: 0,
             record: None,
             reached: Vec::new(),

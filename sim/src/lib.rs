@@ -18,6 +18,7 @@
 //! * [`history`], [`checks`]: what clients saw, and whether it can be.
 //! * [`disk`], [`ambient`], [`registry`]: the world of a node, as parameters.
 //! * [`oracles`]: whether what nodes do can be, checked across all of them.
+//! * [`excuses`]: how often the oracles look away.
 //! * [`reach`]: whether what can happen in the product's code has happened.
 //! * [`mutants`]: planted bugs, and whether all of this finds them.
 //! * [`relayout`]: layouts that may follow one another.
@@ -30,6 +31,7 @@ pub mod checks;
 pub mod cli;
 pub mod client;
 pub mod cluster_node;
+pub mod excuses;
 pub mod farm;
 pub mod faults;
 mod finale;

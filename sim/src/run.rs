@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use crate::actors::{self, Actors};
 use crate::checks::{self, GUILTY_MAX};
 use crate::client::BUCKET;
+use crate::excuses::{Check, Excuse};
 use crate::faults::{Fault, aimed};
 use crate::finale;
 use crate::fired::fire;
@@ -111,6 +112,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
         ops,
         settled,
         fired: run.world.fired().into_iter().map(|(kind, times)| (kind.to_owned(), times)).collect(),
+        excuses: crate::excuses::uses(),
         recovery_ms: u64::try_from(run.recovery.as_millis()).unwrap_or(u64::MAX),
     };
     (outcome, run.world)
@@ -369,11 +371,22 @@ impl<'p> Run<'p> {
         self.actors.finish_calls(&mut self.world)?;
         if self.world.sound_nodes().len() == self.world.nodes().len() {
             self.settled()?;
-        } else if !self.world.becomes_available(WHOLE_WITHIN) {
+        } else {
+            self.recovered()?;
+        }
+        self.registered()
+    }
+
+    /// A disk has destroyed data. Its node must repair that and become healthy again, unless it refuses to start.
+    fn recovered(&mut self) -> Result<(), Failure> {
+        if !self.world.becomes_available(WHOLE_WITHIN) {
             let why = format!("the sound nodes see no majorities after {} s", WHOLE_WITHIN.as_secs());
             return Err(Failure::new("not whole", why));
         }
-        self.registered()
+        let settled = if self.world.has_lost_node() { Ok(()) } else { self.settled() };
+        let is_lost = self.world.has_lost_node();
+        let recovery = Check { holds: settled.is_ok() && !is_lost, is_excused: is_lost };
+        if Excuse::LostNode.passes(recovery) { Ok(()) } else { settled }
     }
 
     /// Everything is where it should be: who was given up or is new holds its share again.

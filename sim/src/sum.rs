@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use crate::excuses::{Excuse, Use};
 use crate::reach::Reach;
 use crate::run::Outcome;
 
@@ -24,6 +25,8 @@ pub struct Sum {
     pub recovery_ms: u64,
     /// For each kind of fault: in how many runs it had an effect, and how often in all.
     pub fired: BTreeMap<String, (u64, u64)>,
+    /// The counts of each excuse, with the first seed that needed it.
+    pub excuses: BTreeMap<Excuse, (Use, Option<u64>)>,
     /// Points of the product's code, and the runs that reached them.
     pub reach: Reach,
     /// Seeds that failed: how, and a sentence.
@@ -49,6 +52,11 @@ impl Sum {
         for (kind, times) in outcome.fired {
             let fired = self.fired.entry(kind).or_default();
             *fired = (fired.0 + 1, fired.1 + times);
+        }
+        for (excuse, counts) in outcome.excuses {
+            let (total, first_seed) = self.excuses.entry(excuse).or_default();
+            total.add(counts);
+            *first_seed = first_seed.iter().copied().chain((counts.needed > 0).then_some(seed)).min();
         }
         self.reach.note(seed, outcome.reached);
         if let Some(failure) = outcome.failure {
@@ -94,6 +102,11 @@ impl fmt::Display for Sum {
         writeln!(f, "calls and faults that had an effect: in so many runs, so often")?;
         for (kind, (runs, times)) in &self.fired {
             writeln!(f, "  {kind:<26} {runs:>8} {times:>12}")?;
+        }
+        writeln!(f, "excuses: checks that each applied to, those that needed it, and the first such seed")?;
+        for (excuse, (Use { applied, needed }, first_seed)) in &self.excuses {
+            let seed = first_seed.map_or("-".to_owned(), |seed| seed.to_string());
+            writeln!(f, "  {:<26} {applied:>8} {needed:>12} {seed:>8}", format!("{excuse:?}"))?;
         }
         for (seed, (kind, sentence)) in &self.failures {
             writeln!(f, "seed {seed}: {kind}: {}", sentence.lines().next().unwrap_or_default())?;

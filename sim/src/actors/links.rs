@@ -11,8 +11,6 @@ use holdfast::{Client, ImageFormat, ImageOptions, PutOptions, ShareLink, UrlOpti
 use http::StatusCode;
 use parking_lot::Mutex;
 
-use super::settings::Span;
-use super::users::is_in_outage;
 use crate::client::SimClient;
 use crate::fired::fire;
 use crate::random::Random;
@@ -106,8 +104,7 @@ impl Links {
     }
 
     async fn follow(&self, session: &Session<'_>, at: usize, random: &mut Random) -> Result<(), String> {
-        let (Known { link, state: before, width, .. }, began) =
-            (self.0.lock()[at].clone(), session.web.moment());
+        let Known { link, state: before, width, .. } = self.0.lock()[at].clone();
         let Some(response) = session.web.follow(&link.url, random, ANSWER_WITHIN).await else {
             return Ok(());
         };
@@ -115,9 +112,7 @@ impl Links {
             (StatusCode::OK, _) if before == State::Revoked => {
                 Err(format!("{link:?} is served after its revocation"))
             }
-            (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, State::Live)
-                if !is_in_outage(Span { began, ended: session.web.moment() }) =>
-            {
+            (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, State::Live) => {
                 Err(format!("{link:?} is refused, and nobody revoked it: {:?}", response.body()))
             }
             (StatusCode::OK, _) if link.pinned && response.body()[..] != picture(width) => {

@@ -31,6 +31,7 @@ use tokio::time::{Instant, sleep};
 use crate::audit::Audit;
 use crate::client::SimClient;
 use crate::disk::DiskFault;
+use crate::excuses::{Check, Excuse};
 use crate::faults::Fault;
 use crate::finale::LastAct;
 use crate::history::History;
@@ -371,8 +372,9 @@ pub(crate) fn check_error(error: &Error) {
 
 /// The same, by the code's name.
 pub(crate) fn check_code(code: &str, what: impl std::fmt::Display) {
-    let is_wrong = code == "internal" || code == "integrity" && !MAY_BE_CORRUPT.get();
-    assert!(!is_wrong, "no fault explains the error {code}: {what}");
+    let is_intact = Check { holds: code != "integrity", is_excused: MAY_BE_CORRUPT.get() };
+    let is_explained = code != "internal" && Excuse::CorruptData.passes(is_intact);
+    assert!(is_explained, "no fault explains the error {code}: {what}");
 }
 
 fn may_pass(error: &Error) -> bool {

@@ -136,19 +136,18 @@ impl Undo {
         match random.below(10) {
             0 | 1 => return self.read(client, name, version).await.map(drop),
             2 => {
-                self.stack(name, |stack| match id {
-                    "null" => stack.has_repeats = true,
-                    _ => stack.restored.push(version.info.hash),
-                });
-                fire(
-                    "version-restored",
-                    client
-                        .restore_version(bucket, key, id, options)
-                        .await
-                        .inspect_err(super::check_error)
-                        .is_ok()
-                        .into(),
-                );
+                // The null version may be another one by now.
+                let body = (id != "null").then_some(version.info.hash);
+                let repeat = self.stack(name, |stack| stack.begin_repeat(body, now()));
+                if client
+                    .restore_version(bucket, key, id, options)
+                    .await
+                    .inspect_err(super::check_error)
+                    .is_ok()
+                {
+                    self.stack(name, |stack| stack.end_repeat(repeat, now()));
+                    fire("version-restored", 1);
+                }
             }
             3..6 if bucket == LOCKED => {
                 let (lasts, mut change) = (SKEW + random.log_ms(100, 20_000), LockChange::default());
@@ -200,9 +199,10 @@ impl Undo {
     }
 
     async fn rewind(&self, client: &Client, by: Duration) {
-        for name in KEYS.into_iter().filter(|(bucket, key)| *bucket == LOCKED && key.starts_with("doc")) {
-            self.stack(name, |stack| stack.has_repeats = true);
-        }
+        let names = KEYS.into_iter().filter(|(bucket, key)| *bucket == LOCKED && key.starts_with("doc"));
+        let repeats = Vec::from_iter(
+            names.map(|name| (name, self.stack(name, |stack| stack.begin_repeat(None, now())))),
+        );
         let Ok(mut rewinder) = client
             .rewind(LOCKED, "doc", unix_ms(now().saturating_sub(by)), false)
             .await
@@ -210,8 +210,15 @@ impl Undo {
         else {
             return;
         };
-        while let Ok(Some(page)) = rewinder.next_page().await.inspect_err(super::check_error) {
-            fire("key-rewound", page.changes.len() as u64);
+        loop {
+            match rewinder.next_page().await.inspect_err(super::check_error) {
+                Ok(Some(page)) => fire("key-rewound", page.changes.len() as u64),
+                Ok(None) => break,
+                Err(_) => return,
+            }
+        }
+        for (name, repeat) in repeats {
+            self.stack(name, |stack| stack.end_repeat(repeat, now()));
         }
     }
 

@@ -5,6 +5,7 @@
 //! been current during the call; usage stays bounded; and in the end nobody within their limits is refused.
 
 use std::cell::RefCell;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -24,6 +25,7 @@ use super::owners::{self, Owners};
 use super::settings::{Setting, Span};
 use super::{list, patiently};
 use crate::client::SimClient;
+use crate::excuses::{Check, Excuse};
 use crate::fired::fire;
 use crate::hooks;
 use crate::random::Random;
@@ -43,19 +45,24 @@ const OUTAGE: Duration = Duration::from_secs(2);
 const REFRESH_FAILED: &str = "the cached access settings cannot be refreshed";
 
 thread_local! {
-    static OUTAGES: RefCell<Vec<Duration>> = const { RefCell::new(Vec::new()) };
+    /// Each failed refresh, with its node.
+    static OUTAGES: RefCell<Vec<(Arc<str>, Duration)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// A node has reached a coverage point.
 pub(crate) fn on_point(sentence: &str) {
     if sentence == REFRESH_FAILED {
-        OUTAGES.with_borrow_mut(|times| times.push(hooks::now()));
+        OUTAGES.with_borrow_mut(|outages| outages.push((crate::net::current_host_name(), hooks::now())));
     }
 }
 
-/// Whether some node may have checked a call against old settings, because it could not refresh them.
-pub(super) fn is_in_outage(call: Span) -> bool {
-    OUTAGES.with_borrow(|times| times.iter().any(|at| call.began <= *at + OUTAGE && *at <= call.ended))
+/// Whether the call's node may have checked it against old settings, because it could not refresh them.
+fn is_in_outage(call: &Call) -> bool {
+    let overlaps = |(node, at): &(Arc<str>, Duration)| {
+        let is_its_node = call.node.as_deref().is_none_or(|own| own == &**node);
+        is_its_node && call.span.began <= *at + OUTAGE && *at <= call.span.ended
+    };
+    OUTAGES.with_borrow(|outages| outages.iter().any(overlaps))
 }
 
 #[derive(Default)]
@@ -68,6 +75,7 @@ struct Model {
     issuer: Setting<()>,
     /// Value 0 is the live key, and 1 its revocation.
     keys: Vec<(NewKey, Setting<()>)>,
+    /// The calls that no check has passed yet.
     calls: Vec<Call>,
     /// The users' puts that are under way or of unknown outcome, and the most that there have been.
     puts: (usize, usize),
@@ -97,6 +105,8 @@ struct Call {
     /// Whose folder.
     owner: usize,
     what: &'static str,
+    /// The node that was asked. `None`: any.
+    node: Option<String>,
     /// In which it must have been checked.
     span: Span,
     is_served: bool,
@@ -199,6 +209,8 @@ impl Users {
             _ => random.index(USERS.len()),
         };
         let folder = format!("users/{}/", USERS[owner]);
+        let choice = random.below(20);
+        let node = (choice != 0).then(|| client.any_node(&mut random));
         let note = |what, began, result: Result<(), Error>| {
             let is_served = match result.inspect_err(super::check_error).as_ref().map_err(Error::code) {
                 Ok(()) | Err(Code::NotFound | Code::QuotaExceeded) => true,
@@ -210,12 +222,12 @@ impl Users {
                 caller,
                 owner,
                 what,
+                node: node.clone(),
                 span: Span { began, ended: client.moment() },
                 is_served,
             });
         };
-        let choice = random.below(20);
-        let user = if choice == 0 { client.streaming() } else { client.any(&mut random) };
+        let user = node.as_ref().map_or_else(|| client.streaming(), |node| client.pinned(node));
         user.set_token(&token).expect("it is plain text");
         let (key, began) = (format!("{folder}{}", random.index(KEYS)), client.moment());
         let hangs_up_after = if random.one_in(6) { random.log_ms(1, 50) } else { Duration::from_secs(8) };
@@ -290,7 +302,7 @@ impl Users {
     }
 
     pub(super) fn violation(&self) -> Option<Failure> {
-        let model = self.0.lock();
+        let model = &mut *self.0.lock();
         let settings = [("the rules", model.rules.conflict()), ("the issuer", model.issuer.conflict())];
         let mut settings =
             settings.into_iter().chain(model.keys.iter().map(|(key, of)| (&*key.id, of.conflict())));
@@ -300,12 +312,9 @@ impl Users {
                 format!("the values {a} and {b} of {name} were each seen after the other"),
             ));
         }
-        let is_write = |call: &Call| ["put", "slow put", "delete"].contains(&call.what);
-        let wrong = model
-            .calls
-            .iter()
-            .find(|call| !model.explains(call) && (is_write(call) || !is_in_outage(call.span)))?;
-        let Call { caller, owner, what, span, is_served } = wrong;
+        let calls = std::mem::take(&mut model.calls);
+        model.calls = calls.into_iter().filter(|call| !model.passes(call)).collect();
+        let Call { caller, owner, what, span, is_served, .. } = model.calls.first()?;
         let verdict = if *is_served { "served without a grant" } else { "denied despite its grant" };
         Some(Failure::of_oracle(
             "access",
@@ -363,7 +372,18 @@ impl Users {
 }
 
 impl Model {
-    fn explains(&self, &Call { caller, owner, span, is_served, .. }: &Call) -> bool {
+    /// A node's old settings excuse only a read, and only the verdict that those settings would give.
+    fn passes(&self, call: &Call) -> bool {
+        let is_write = ["put", "slow put", "delete"].contains(&call.what);
+        let since_start = Span { began: Duration::ZERO, ended: call.span.ended };
+        Excuse::StaleSettings.passes(Check {
+            holds: self.explains(call, call.span),
+            is_excused: !is_write && is_in_outage(call) && self.explains(call, since_start),
+        })
+    }
+
+    /// Whether settings that were current at some time in `span` give the call's verdict.
+    fn explains(&self, &Call { caller, owner, is_served, .. }: &Call, span: Span) -> bool {
         match caller {
             Caller::Key(at) => self.keys[at].1.may_be(span, |index, ()| (index == 0) == is_served),
             Caller::User { user, secret } => {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast::VersionInfo;
 
 use super::settings::Span;
+use crate::excuses::{Check, Excuse};
 
 /// An oracle's name, and what it has found.
 pub(super) type Wrong = (&'static str, String);
@@ -25,10 +26,8 @@ pub(super) struct Stack {
     purged: BTreeMap<String, Duration>,
     /// From when to when a lock protects a version.
     locks: Vec<(String, Span)>,
-    /// A rewind, or a restore of the null version, may have repeated any body.
-    pub(super) has_repeats: bool,
-    /// The bodies that other restores may have repeated.
-    pub(super) restored: Vec<[u8; 32]>,
+    /// The restores and rewinds, with the body that each may have written again. `None`: any.
+    repeats: Vec<(Span, Option<[u8; 32]>)>,
 }
 
 pub(super) struct Put {
@@ -61,6 +60,16 @@ impl Stack {
     /// It is acknowledged, so it removes no later put.
     pub(super) fn end_purge(&mut self, index: usize, now: Duration) {
         self.purges[index].0.ended = now;
+    }
+
+    pub(super) fn begin_repeat(&mut self, body: Option<[u8; 32]>, now: Duration) -> usize {
+        self.repeats.push((Span { began: now, ended: Duration::MAX }, body));
+        self.repeats.len() - 1
+    }
+
+    /// It is acknowledged, so it repeats no later put, and lies beneath it.
+    pub(super) fn end_repeat(&mut self, index: usize, now: Duration) {
+        self.repeats[index].0.ended = now;
     }
 
     pub(super) fn on_purged(&mut self, id: &str, now: Duration) {
@@ -109,7 +118,9 @@ impl Stack {
             let may_be_gone = fate.may_be_null
                 || ids.any(|id| may_be_purged(id, hash))
                 || call.ended - put.span.began >= fate.stays_for;
-            if count == 0 && !may_be_gone || count > 1 && !self.has_repeats && !self.restored.contains(hash) {
+            let repeats = self.repeats_of(hash).count();
+            let is_once = Check { holds: count <= 1, is_excused: repeats > 0 && count <= 1 + repeats };
+            if count == 0 && !may_be_gone || !Excuse::RepeatedBody.passes(is_once) {
                 return Err((
                     oracle,
                     format!("a put that was acknowledged at {:?} is listed {count} times", put.span.ended),
@@ -145,8 +156,19 @@ impl Stack {
 
     fn may_precede(&self, older: &VersionInfo, newer: &VersionInfo) -> bool {
         let span = |version: &VersionInfo| Some(self.puts.get(&version.info.hash)?.span);
-        self.has_repeats
-            || self.restored.contains(&newer.info.hash)
-            || span(older).zip(span(newer)).is_none_or(|(older, newer)| older.began <= newer.ended)
+        let Some((older, put)) = span(older).zip(span(newer)) else { return true };
+        Excuse::RepeatedBody.passes(Check {
+            holds: older.began <= put.ended,
+            is_excused: self.repeats_of(&newer.info.hash).any(|repeat| older.began <= repeat.ended),
+        })
+    }
+
+    /// The calls that may have written this body again.
+    fn repeats_of(&self, hash: &[u8; 32]) -> impl Iterator<Item = Span> {
+        let written = self.puts.get(hash).map_or(Duration::MAX, |put| put.span.began);
+        let fits = move |(span, body): &&(Span, Option<[u8; 32]>)| {
+            written <= span.ended && body.is_none_or(|body| body == *hash)
+        };
+        self.repeats.iter().filter(fits).map(|(span, _)| *span)
     }
 }

@@ -21,9 +21,20 @@ impl SimClient {
 
     /// It calls one node only, as through a load balancer.
     pub(crate) fn any(&self, random: &mut Random) -> Client {
-        let client = self.another("any", vec![random.pick(&self.endpoints)], Arc::new(self.net.clone()));
+        self.pinned(&self.any_node(random))
+    }
+
+    /// It calls this node only.
+    pub(crate) fn pinned(&self, node: &str) -> Client {
+        let client = self.another("any", vec![address(node)], Arc::new(self.net.clone()));
         client.use_endpoints_only();
         client
+    }
+
+    /// The name of a node among its endpoints.
+    pub(crate) fn any_node(&self, random: &mut Random) -> String {
+        let uri: http::Uri = random.pick(&self.endpoints).parse().expect("an endpoint is a URL");
+        uri.host().expect("an endpoint has a host").to_owned()
     }
 
     /// It speaks HTTP/2 also in the direct mode, whose calls deliver a response only once it has ended.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::excuses::{Excuse, Use};
 use crate::finale::NOT_PROMPT;
 use crate::played::Played;
 use crate::report::RunRecord;
@@ -35,6 +36,8 @@ pub struct Outcome {
     pub settled: usize,
     /// How often each kind of fault had an effect.
     pub fired: BTreeMap<String, u64>,
+    /// How often each excuse applied, and was needed.
+    pub excuses: BTreeMap<Excuse, Use>,
     /// Milliseconds that the slowest client needed after the core was healed.
     pub recovery_ms: u64,
     /// Points of the product's code that were reached.

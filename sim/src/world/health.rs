@@ -17,8 +17,7 @@ use super::{LAYOUT, WHOLE_WITHIN, World, partition_of};
 use crate::ambient::SimAmbient;
 use crate::checks::{self, Violation};
 use crate::client::BUCKET;
-use crate::cluster_node::decrypted;
-use crate::cluster_node::durable;
+use crate::cluster_node::{NodePlace, decrypted, durable};
 use crate::history::Op;
 
 impl World {
@@ -209,6 +208,13 @@ impl World {
     pub fn sound_nodes(&self) -> Vec<String> {
         let sound = self.nodes.values().filter(|place| !place.disk.has_destroyed());
         sound.map(|place| place.name.clone()).collect()
+    }
+
+    /// Whether a node is beyond repair: its disk has destroyed data, and it has ended, or too few replicas are left to restore that.
+    pub(crate) fn has_lost_node(&self) -> bool {
+        let is_lost =
+            |place: &NodePlace| place.disk.has_destroyed() && matches!(place.end.lock().ended, Some(Err(_)));
+        self.nodes.values().any(is_lost) || self.is_hopeless()
     }
 
     /// Whether a node came back without what it had acknowledged, and does not know it.
