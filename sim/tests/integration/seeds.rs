@@ -182,23 +182,29 @@ fn a_store_that_does_not_sync_is_reported_and_shrinks_to_a_few_calls() {
     becomes_small(plan);
 }
 
+/// The last cell of each row is a link whose text stands on the linked page.
 #[test]
-fn every_excuse_quotes_the_readme() {
-    // Without the targets of links.
-    let readme = String::from_iter(
-        include_str!("../../../README.md").split("](").skip(1).map(|part| part.split_once(')').unwrap().1),
-    );
-    let readme = Vec::from_iter(readme.split_whitespace()).join(" ").replace('[', "");
-    let rows = Vec::from_iter(
-        include_str!("../../../docs/simulation-excuses.md")
-            .lines()
-            .filter(|line| line.starts_with("| "))
-            .skip(1),
-    );
+fn every_excuse_quotes_the_manual() {
+    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+    let excuses = fs::read_to_string(manual.join("simulation-excuses.md")).unwrap();
+    let table = excuses.lines().skip_while(|line| *line != "| Excuse | Allowed by |").skip(2);
+    let rows = Vec::from_iter(table.take_while(|line| !line.is_empty()));
     assert!(!rows.is_empty());
     for row in rows {
-        assert!(readme.contains(row.rsplit('"').nth(1).expect(row)), "{row}");
+        let (quotation, target) =
+            row.rsplit_once("| [\"").and_then(|(_, link)| link.split_once("\"](")).expect(row);
+        let page = target.split(['#', ')']).next().unwrap();
+        assert_ne!(page, "simulation-excuses.md");
+        assert!(plain_text(&fs::read_to_string(manual.join(page)).unwrap()).contains(quotation), "{row}");
     }
+}
+
+/// Markdown on one line, without emphasis and the targets of links.
+fn plain_text(markdown: &str) -> String {
+    let mut parts = markdown.split("](");
+    let mut text = parts.next().unwrap().to_owned();
+    text.extend(parts.map(|part| part.split_once(')').unwrap().1));
+    Vec::from_iter(text.split_whitespace()).join(" ").replace(['[', '*'], "")
 }
 
 #[test]
