@@ -174,7 +174,10 @@ test("a team drive", async (t) => {
     await store.withToken(jwt("ann")).put("common/x/own", "");
     await store.put("common/x/other", "");
     await store.shares.createFolder("common/x/");
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await tab.click("Sign out");
     await page.goto(`${url}#/files/drive?prefix=common/`);
+    await tab.signIn(jwt("ann"));
     await tab.field("Select x").click();
     await tab.click("Delete");
     await tab.sees("Some sharing here ends only if all of its files can be deleted.");

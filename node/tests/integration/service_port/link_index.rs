@@ -11,7 +11,7 @@ use super::memory::Memory;
 
 #[tokio::test]
 async fn the_sweep_indexes_older_links() {
-    let memory = Memory::default();
+    let memory = Memory::with_layout();
     let api = ObjectApi::new(memory.clone(), Arc::new(RealAmbient), None);
     let context = RequestContext::new(Default::default());
     let share = async |number: u8, prefix: &str| {

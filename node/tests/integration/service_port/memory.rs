@@ -44,6 +44,7 @@ pub(crate) const OVERTAKEN_KEY: &str = "overtaken";
 #[derive(Clone, Default)]
 pub(crate) struct Memory {
     pub(crate) topology: Option<v1::TopologyResponse>,
+    is_ready: bool,
     pub(crate) slow_get_began: Arc<tokio::sync::Notify>,
     busy_since: Arc<OnceLock<Instant>>,
     objects: Arc<Mutex<(u64, BTreeMap<ObjectName, Record>)>>,
@@ -51,6 +52,11 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
+    /// As a node that has a layout, and so knows the cluster's feature level.
+    pub(crate) fn with_layout() -> Self {
+        Self { is_ready: true, ..Self::default() }
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.objects.lock().unwrap().1.len()
     }
@@ -267,7 +273,7 @@ impl Operations for Memory {
     }
 
     fn ready(&self) -> Result<(), Error> {
-        Err(Error::new(Code::Unavailable, "no layout yet"))
+        if self.is_ready { Ok(()) } else { Err(Error::new(Code::Unavailable, "no layout yet")) }
     }
 
     fn life(&self) -> u64 {
