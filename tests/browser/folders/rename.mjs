@@ -163,12 +163,14 @@ export const scenarios = {
   },
 
   async "stopped-large-then-edited"({ ann, userOf, configure }) {
-    await configure({}, { prefix: "{sub}/" });
+    await configure({}, { prefix: "{sub}/", quota: "1Gi" });
     for (const root of ["repeated", "undone"]) {
       const a = `ann/${root}/a/`;
       const b = `ann/${root}/b/`;
       await fill(ann, ...Array.from({ length: 80 }, (_, at) => `${a}${10 + at}`));
       const bob = userOf("bob").through(await ann.grants.create(a, VIEWER));
+      // A move that died before its delete has left a copy.
+      await ann.copy(`${a}30`, `${b}30`);
       await assert.rejects(renamePrefix(ann, a, b, { onProgress: ({ moved }) => assert(moved < 40, "died") }), { message: "died" });
       await ann.put(`${a}89`, "saved");
       assert.equal(await textOf(bob, `${a}89`), "saved");

@@ -32,12 +32,15 @@ pub(super) struct Cursor {
     /// The files that were still in the old folder after the moves.
     #[prost(uint64, tag = "8")]
     pub(super) remaining: u64,
-    /// A move frees quota that later ones may need, so no file is held back.
+    /// A move frees quota that later ones need, so no file is held back.
     #[prost(bool, tag = "9")]
     pub(super) moves_in_order: bool,
     /// The last phase has met sharing that the caller may not move.
     #[prost(bool, tag = "10")]
     pub(super) leaves_sharing: bool,
+    /// The quota that the checked files free by replacing their copies.
+    #[prost(uint64, tag = "11")]
+    pub(super) freed_bytes: u64,
 }
 
 /// The phases of a rename, in order.

@@ -153,13 +153,17 @@ impl FileMoves<'_> {
                     is_within: planned.from.starts_with(prefix),
                     replaces_copy: pair.target.is_some(),
                 };
-                cursor.moves_in_order |= relocation.added_bytes() < 0;
+                let freed = relocation.added_bytes().min(0).unsigned_abs();
+                cursor.freed_bytes = cursor.freed_bytes.saturating_add(freed);
                 let added = added.entry(prefix.to_owned()).or_default();
                 *added = added.saturating_add(relocation.added_bytes());
                 let Some(free) = limit.checked_sub(usage[prefix].saturating_add_signed(*added)) else {
                     return Err(self.over_quota(prefix, limit, usage[prefix], keeps_versions).into());
                 };
-                cursor.moves_singly |= free / (WITNESSES_MAX as u64) < size.max(OBJECT_BYTES_MIN);
+                let is_tight = |free: u64| free / (WITNESSES_MAX as u64) < size.max(OBJECT_BYTES_MIN);
+                cursor.moves_singly |= is_tight(free);
+                cursor.moves_in_order |=
+                    cursor.freed_bytes > 0 && is_tight(free.saturating_sub(cursor.freed_bytes));
             }
         }
         let reached = [self.to, cursor.after.as_deref().unwrap_or_default()].concat();
