@@ -2,12 +2,14 @@
 
 use alloc::vec::Vec;
 
-use crate::limit::Limit;
+use crate::limit::{Limit, Period};
 
 /// A round copies at most this many segments' worth of live bytes before it frees anything.
 pub const ROUND_SEGMENTS: u64 = 4;
 /// Each idle checkpoint leaves a small segment. They are merged once there are this many.
 const SMALL_SEGMENTS_MAX: Limit = Limit::new("small segments", 32, 3);
+/// The index is not rebuilt to free less than twice this.
+const INDEX_SLACK_BYTES: Limit = Limit::new("slack of the index", 2 << 20, 128 << 10);
 /// A file system allocates whole blocks, so less garbage than this frees nothing.
 const BLOCK_BYTES: u64 = 4096;
 
@@ -92,7 +94,7 @@ pub fn plan(mut segments: Vec<Segment>, disk: Conditions) -> Plan {
 /// Whether the index file is mostly unused. Half-filled pages, copy-on-write and growth by doubling can each double the
 /// length of a healthy one.
 pub fn is_index_bloated(file_bytes: u64, head_bytes: u64, segment_bytes: u64) -> bool {
-    file_bytes.saturating_sub(8 * head_bytes) / 2 > segment_bytes.max(2 << 20)
+    file_bytes.saturating_sub(8 * head_bytes) / 2 > segment_bytes.max(INDEX_SLACK_BYTES.get() as u64)
 }
 
 /// Notices that deleting segments returns no space, as when a file-system snapshot holds them. Compaction would then only
@@ -111,7 +113,7 @@ pub struct Returns {
 impl Returns {
     /// One miss may be a concurrent write.
     const MISSES_MAX: u32 = 2;
-    const PROBE_EVERY_MS: u64 = 3_600_000;
+    const PROBE_EVERY: Period = Period::of_seconds("probe of withheld space", 3600, 10);
 
     /// Segments of `bytes` were deleted, between these two measurements of the free space.
     pub fn on_deleted(&mut self, bytes: u64, (free_before, free_after): (u64, u64), now_ms: u64) {
@@ -133,7 +135,8 @@ impl Returns {
             // For one round, which uses less than has come back.
             self.misses = self.misses.min(Self::MISSES_MAX - 1);
         }
-        let probes = now_ms >= self.missed_at_ms + Self::PROBE_EVERY_MS && free_bytes >= reserve_bytes / 2;
+        let probe_at_ms = self.missed_at_ms + Self::PROBE_EVERY.get().as_millis() as u64;
+        let probes = now_ms >= probe_at_ms && free_bytes >= reserve_bytes / 2;
         self.misses >= Self::MISSES_MAX && !probes
     }
 }

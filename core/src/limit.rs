@@ -1,9 +1,10 @@
-//! Thresholds that a simulation may move: the sizes of caches, pages, batches and backlogs.
+//! Thresholds that a simulation may move: the sizes of caches, pages, batches and backlogs, and the triggers of background work.
 //!
-//! A short run never fills a cache of 16 MiB or needs a second page of 4,096 rows, so the code for those cases would go
+//! A short run never fills a cache of 16 MiB or lasts until an hourly sweep, so the code for those cases would go
 //! untested. Like [`sometimes!`](crate::sometimes!), this is in the product so that the simulator runs the shipped code.
 
 use core::sync::atomic::{AtomicU32, Ordering};
+use core::time::Duration;
 
 /// 0, as always in production: every limit has its usual value.
 static SEED: AtomicU32 = AtomicU32::new(0);
@@ -42,6 +43,23 @@ impl Limit {
             factor @ (2 | 3) if self.extreme < self.usual => self.usual.min(self.extreme * factor as usize),
             _ => self.extreme,
         }
+    }
+}
+
+/// A [`Limit`] on the time between two rounds of background work.
+#[derive(Clone, Copy, Debug)]
+pub struct Period(Limit);
+
+impl Period {
+    /// The arguments are those of [`Limit::new`], in seconds.
+    pub const fn of_seconds(name: &'static str, usual: usize, extreme: usize) -> Self {
+        Self(Limit::new(name, usual, extreme))
+    }
+
+    /// The period, which stays the same while the process runs.
+    #[inline]
+    pub fn get(self) -> Duration {
+        Duration::from_secs(self.0.get() as u64)
     }
 }
 

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::ids::ObjectName;
+use holdfast_core::limit::Period;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::peer::LinkError;
@@ -47,7 +48,7 @@ pub(crate) const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
 /// A sealed upload that has ended stays so long after its last use: a record that names it may be on its way.
 pub(crate) const SEALED_FOR: Duration = Duration::from_secs(120);
 /// Where nobody else has it, it may be readable here later. A disk can be busy for a minute with a bad sector.
-pub(crate) const LOOK_AGAIN: Duration = Duration::from_secs(600);
+pub(crate) const LOOK_AGAIN: Period = Period::of_seconds("retry of a bad sector", 600, 5);
 /// After this, a chunk that replicas were to copy locally is sent: one of them may have a bad sector.
 const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 

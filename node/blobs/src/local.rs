@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use holdfast_core::error::Error;
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
+use holdfast_core::limit::{Limit, Period};
 use holdfast_core::record::State;
 use holdfast_core::sometimes;
 use node_env::pulse::Pulse;
@@ -28,7 +29,7 @@ use crate::unnamed::{OWNERS_BYTES_MAX, Owned, Unnamed, parse_owners};
 /// Keeps the owners of unfinished uploads over a restart. Without it they are only not counted.
 const OWNERS_FILE: &str = "upload-owners";
 /// The file of an upload that nobody goes on with is closed after this time.
-const IDLE_FOR: Duration = Duration::from_secs(600);
+const IDLE_FOR: Period = Period::of_seconds("idle upload file", 600, 5);
 /// The same for a small one where many are open: clients that have vanished must not keep others out.
 const IDLE_IN_THE_WAY_FOR: Duration = Duration::from_secs(5);
 /// One that is found at a start stays for this part of the expiry at least: a quarter of an hour, of a day.
@@ -36,7 +37,7 @@ const FOUND_FOR_PART: u32 = 96;
 /// How often it is looked whether some are to go.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 /// Claims that nobody has any more are forgotten when there are so many.
-const CLAIMS_KEPT: usize = 64;
+const CLAIMS_KEPT: Limit = Limit::new("unused claims", 64, 1);
 
 /// The bytes of large objects on this node, and which of them are to go.
 pub struct LocalBlobs {
@@ -72,7 +73,7 @@ impl LocalBlobs {
     /// Held by whoever seals, names, mends or removes an upload; shared by those who write its chunks.
     pub(crate) fn claim_of(&self, id: UploadId) -> Arc<RwLock<()>> {
         let mut claims = self.claims.lock();
-        if claims.len() >= CLAIMS_KEPT {
+        if claims.len() >= CLAIMS_KEPT.get() {
             claims.retain(|_, claim| Arc::strong_count(claim) > 1);
         }
         claims.entry(id).or_default().clone()
@@ -123,7 +124,7 @@ impl LocalBlobs {
     fn due(&self) -> Vec<UploadId> {
         let mut unnamed = self.unnamed.lock();
         let is_idle =
-            |id, idle| idle >= IDLE_FOR || idle >= IDLE_IN_THE_WAY_FOR && self.files.is_in_the_way(id);
+            |id, idle| idle >= IDLE_FOR.get() || idle >= IDLE_IN_THE_WAY_FOR && self.files.is_in_the_way(id);
         for (id, _) in unnamed.idle().filter(|(id, idle)| is_idle(*id, *idle)) {
             self.files.close(id);
         }
@@ -322,7 +323,7 @@ impl LocalBlobs {
 
     fn remove_later(&self, id: UploadId, error: UploadError) {
         // No file can be opened now, or the disk is busy with a bad sector each time.
-        let pause = if error == UploadError::Overloaded { SWEEP_EVERY } else { LOOK_AGAIN };
+        let pause = if error == UploadError::Overloaded { SWEEP_EVERY } else { LOOK_AGAIN.get() };
         self.unnamed.lock().end_after(id, pause);
         drop(self.judged(error));
     }

@@ -114,7 +114,7 @@ impl BlobRepair {
                     .iter()
                     .map(|((_, index), body)| (body.clone(), *index))
                     .collect();
-                let looks = looked.is_none_or(|at: Instant| at.elapsed() >= LOOK_AGAIN);
+                let looks = looked.is_none_or(|at: Instant| at.elapsed() >= LOOK_AGAIN.get());
                 if looks {
                     looked = Some(Instant::now());
                 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::events::{Attempted, Breaker, Event, EventId, Queue, Task, Verdict, Wait, backoff_ms};
 use holdfast_core::ids::ObjectName;
+use holdfast_core::limit::Period;
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
 use node_backend::deadline::soon;
@@ -27,9 +28,9 @@ const RETRY_MS: (u64, u64) = (250, 10_000);
 const HELD_FOR: Duration = Duration::from_secs(1);
 const LOG_EVERY: Duration = Duration::from_secs(60);
 /// How often a failed entry is checked: its hook may be gone, or its partition.
-const FAILED_POLL_MS: u64 = 60_000;
+const FAILED_POLL: Period = Period::of_seconds("poll of failed events", 60, 2);
 /// Between the attempts of an event that full disks keep from the failed ones.
-const UNMOVED_WAIT_MS: u64 = 60_000;
+const UNMOVED_WAIT: Period = Period::of_seconds("retry of an unmoved event", 60, 2);
 
 pub(crate) struct Courier {
     queue: Queue,
@@ -91,7 +92,7 @@ impl Courier {
             return self.queues.remove(self.queue, id, soon()).await.map(|_| Some(0));
         };
         if self.queue.is_failed {
-            return Ok(Some(FAILED_POLL_MS));
+            return Ok(Some(FAILED_POLL.get().as_millis() as u64));
         }
         // The own copy said that it is due. If that is outdated, repair brings the one that counts.
         match self.queues.read(self.queue, id, soon()).await?.filter(|entry| entry.version == own) {
@@ -144,7 +145,7 @@ impl Courier {
         if let Err(error) = self.queues.save(&entry, to, soon()).await {
             tracing::debug!(id = %entry.id, %error, "a failed delivery cannot be recorded");
             if to.is_failed && error.code == Code::DiskFull {
-                wait_ms = UNMOVED_WAIT_MS;
+                wait_ms = UNMOVED_WAIT.get().as_millis() as u64;
             }
         }
         sleep(Duration::from_millis(attempted.slot_ms()).saturating_sub(began.elapsed())).await;

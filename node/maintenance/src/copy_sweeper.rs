@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::ids::{ObjectName, SHADOW};
+use holdfast_core::limit::Period;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
@@ -18,7 +19,7 @@ use tokio::time::sleep;
 use crate::led_scan::{LedScan, Page};
 
 /// Stray copies count towards quotas, so they do not wait as long as tombstones.
-const EVERY_MAX: Duration = Duration::from_secs(3600);
+const EVERY_MAX: Period = Period::of_seconds("sweep of copies", 3600, 10);
 const COLLECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sweeps the partitions that this node leads.
@@ -32,7 +33,7 @@ pub(crate) struct CopySweeper {
 impl CopySweeper {
     pub(crate) async fn run(self, every: Duration) {
         while self.store.failed().is_none() {
-            sleep(every.min(EVERY_MAX)).await;
+            sleep(every.min(EVERY_MAX.get())).await;
             let mut scan = LedScan::new(&self.cluster, &self.proposer, &self.store).after(SHADOW);
             while let Some(suspects) = scan.next(|_| true, suspects).await {
                 for (name, number) in suspects {

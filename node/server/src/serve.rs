@@ -12,6 +12,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, OptionFuture};
 use holdfast_core::error::Invalid;
 use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::limit::Period;
 use holdfast_core::sometimes;
 use node_cluster::check_restored;
 use node_env::Workers;
@@ -49,7 +50,7 @@ const PEERS_STOP_MAX: Duration = Duration::from_secs(1);
 /// Bytes that new objects leave free on a disk that is not small: the log, its checkpoint, and as much again.
 const RESERVE_BYTES: u64 = 512 << 20;
 /// Records are mended no sooner after they were the last time.
-const MENDS_EVERY: Duration = Duration::from_secs(600);
+const MENDS_EVERY: Period = Period::of_seconds("repair of the index", 600, 10);
 /// A stop waits this long for the store to write what it still has in memory.
 const CLOSE_MAX: Duration = Duration::from_secs(20);
 
@@ -290,7 +291,7 @@ fn store_options(settings: &Settings, capacity: u64, lives: &Lives) -> StoreOpti
         lives.secrets.as_ref().map(|in_use| in_use.borrow().secrets.digest_key(nth)).unwrap_or_default()
     });
     // A disk that damages what was just written would keep its node busy with that alone.
-    options.mend_after = Some(if lives.mends { MENDS_EVERY } else { Duration::ZERO });
+    options.mend_after = Some(if lives.mends { MENDS_EVERY.get() } else { Duration::ZERO });
     options.accept_unreadable = lives.accept_loss.load(Ordering::Relaxed);
     options.integrity_errors = Arc::clone(&lives.damage);
     options

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::access::TokenBucket;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::limit::Limit;
 use node_env::trail::{Stage, timed};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -16,7 +17,7 @@ use crate::UserLimits;
 use crate::principal::Principal;
 
 /// Idle entries are dropped when there are this many, or twice as many as after the last sweep.
-const SWEEP_AT_MIN: usize = 1024;
+const SWEEP_AT_MIN: Limit = Limit::new("idle accounts", 1024, 1);
 /// A request that hangs up leaves its debt, so the rate is not booked further ahead.
 const RATE_WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -99,7 +100,7 @@ impl Limiter {
     ) -> Result<(Duration, Arc<Semaphore>), Error> {
         let UserLimits { rate, requests, .. } = self.limits;
         let (now_us, mut table) = (self.started.elapsed().as_micros() as u64, self.table.lock());
-        if table.by_account.len() >= table.sweep_at.max(SWEEP_AT_MIN) {
+        if table.by_account.len() >= table.sweep_at.max(SWEEP_AT_MIN.get()) {
             table
                 .by_account
                 .retain(|_, (bucket, in_flight)| !bucket.is_full(now_us) || Arc::strong_count(in_flight) > 1);

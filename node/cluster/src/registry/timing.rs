@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
+use holdfast_core::limit::Period;
+
 use super::store::WATCH_HEARTBEAT;
+
+const RESYNC_EVERY: Period = Period::of_seconds("listing of the registry", 30, 8);
 
 /// How patient the registry's tasks are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,7 +29,7 @@ impl Default for RegistryTiming {
             lease_ttl: Duration::from_secs(10),
             call_timeout: Duration::from_secs(2),
             silence: WATCH_HEARTBEAT * 5 / 2,
-            resync: Duration::from_secs(30),
+            resync: RESYNC_EVERY.get(),
             operation_timeout: Duration::from_secs(5),
         }
     }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast_core::background::{Amount, scrub_rest};
+use holdfast_core::limit::Period;
 use node_env::{Env, Workers};
 use node_replication::BlobRepair;
 use node_storage::store::{Checked, Store};
@@ -18,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::scrub::place::Place;
 
 /// A node that has just started has other things to do. What could not be read is tried again so soon.
-const FIRST_AFTER: Duration = Duration::from_secs(600);
+const FIRST_AFTER: Period = Period::of_seconds("first scrub", 600, 5);
 /// One part in so many of a round's time is kept for what comes meanwhile, and for what is in memory.
 const SPARE_PART: u32 = 10;
 
@@ -66,7 +67,7 @@ impl Scrubber {
     pub(crate) async fn run(self: Arc<Self>) {
         let every = self.every;
         self.load_scrub_place().await;
-        sleep(every.min(FIRST_AFTER)).await;
+        sleep(every.min(FIRST_AFTER.get())).await;
         loop {
             let time_left = self.begin_round();
             let next_round = Instant::now() + time_left;
@@ -76,14 +77,14 @@ impl Scrubber {
             // Nothing counts as whole while something cannot be read.
             loop {
                 self.look_at_seen(every / SPARE_PART).await;
-                let next_look = Instant::now() + FIRST_AFTER;
+                let next_look = Instant::now() + FIRST_AFTER.get();
                 if !self.store.is_unreadable() || next_look >= next_round {
                     break;
                 }
                 sleep_until(next_look).await;
             }
             // Also where the round was overdue, and damage has ended it at once.
-            sleep_until(next_round.max(Instant::now() + (every / SPARE_PART).min(FIRST_AFTER))).await;
+            sleep_until(next_round.max(Instant::now() + (every / SPARE_PART).min(FIRST_AFTER.get()))).await;
         }
     }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::background::{Amount, scrub_rest};
+use holdfast_core::limit::Limit;
 use holdfast_proto::v1;
 use holdfast_proto::v1::scrub_progress::Stage;
 use node_env::Workers;
@@ -28,7 +29,7 @@ use crate::scrub::{FIRST_AFTER, Scrubber};
 /// Requests that are remembered. One that is not begins the scrub anew, for all of them.
 const REQUESTS_MAX: usize = 64;
 /// Large objects that are to be read again, once they are mended. With more, that is done before anything else.
-const DOUBTED_MAX: usize = 1024;
+const DOUBTED_MAX: Limit = Limit::new("doubted objects", 1024, 1);
 /// Between two looks at what is waited for.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -139,7 +140,7 @@ impl Run<'_> {
                     doubted.push(body);
                 }
             }
-            if doubted.len() >= DOUBTED_MAX {
+            if doubted.len() >= DOUBTED_MAX.get() {
                 self.read_again(&mut doubted).await?;
             }
             after = reached;
@@ -149,7 +150,7 @@ impl Run<'_> {
             if !self.scrub()?.store.is_unreadable() {
                 break has_ended;
             }
-            let again = Instant::now() + FIRST_AFTER;
+            let again = Instant::now() + FIRST_AFTER.get();
             self.wait(Stage::Repairing, |_| Instant::now() >= again).await?;
             self.enter(Stage::Reading)?;
         };

@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
 use holdfast_core::error::Error;
+use holdfast_core::limit::Period;
 use holdfast_core::sometimes;
 use node_env::Workers;
 
 use super::ledger::{Ledger, PARTS, Slot, UPLOADS};
 
-const SWEEP_EVERY_MAX: Duration = Duration::from_secs(3600);
+const SWEEP_EVERY_MAX: Period = Period::of_seconds("sweep of parts", 3600, 15);
 
 pub(super) async fn run(ledger: Ledger, expiry: Duration) {
     loop {
-        tokio::time::sleep(expiry.min(SWEEP_EVERY_MAX)).await;
+        tokio::time::sleep(expiry.min(SWEEP_EVERY_MAX.get())).await;
         log(expire_uploads(&ledger, expiry).await);
         log(delete_orphans(&ledger, PARTS.to_owned()).await);
         Workers::did("looked for abandoned uploads");

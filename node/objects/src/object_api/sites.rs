@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
+use holdfast_core::limit::Period;
 use holdfast_core::site::{Answer, CURRENT, CURRENT_CACHED_MS, Candidate, Releases, Request};
 use node_access::context::RequestContext;
 use node_backend::request::object_of;
@@ -16,7 +17,7 @@ use crate::opened::Opened;
 
 /// Below the timeout of a read of the settings, so that requests do not wait during an outage.
 const ROUTING_WAIT_MAX: Duration = Duration::from_millis(1500);
-const DOMAINS_EVERY: Duration = Duration::from_secs(60);
+const DOMAINS_EVERY: Period = Period::of_seconds("reading of domains", 60, 5);
 
 impl ObjectApi {
     /// By the cached settings. A node's name stays the node's, also if it joined after the site.
@@ -49,8 +50,11 @@ impl ObjectApi {
                 report(settings.sites.keys().filter(is_served).cloned().collect());
             }
             drop(
-                timeout(if is_known { DOMAINS_EVERY } else { Duration::from_millis(50) }, changes.changed())
-                    .await,
+                timeout(
+                    if is_known { DOMAINS_EVERY.get() } else { Duration::from_millis(50) },
+                    changes.changed(),
+                )
+                .await,
             );
         }
     }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use holdfast_core::access::{Action, Caller, Denial, Verb, View, decide};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName, OpId};
+use holdfast_core::limit::Period;
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_proto::v1;
@@ -36,7 +36,7 @@ const ID_DIGITS: [usize; 3] = [20, 12, 12];
 const LISTED_PER_OPERATION: usize = 50;
 /// The same for links that are read one by one.
 const READ_PER_OPERATION: usize = 4;
-const SWEEP_EVERY: Duration = Duration::from_secs(3600);
+const SWEEP_EVERY: Period = Period::of_seconds("sweep of links", 3600, 15);
 
 /// The calls on share links.
 pub struct Shares {
@@ -51,7 +51,7 @@ impl Shares {
         let backend = self.authorizer.backend.clone();
         async move {
             loop {
-                sleep(SWEEP_EVERY).await;
+                sleep(SWEEP_EVERY.get()).await;
                 if let Err(error) = sweeper.sweep().await.and(crate::rename_lease::sweep(&backend).await) {
                     tracing::debug!(%error, "the sweep of expired share links failed; the next one repeats it");
                 }

@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
-use holdfast_core::limit::Limit;
+use holdfast_core::limit::{Limit, Period};
 use holdfast_core::listing::{Keys, LIST_LIMIT_MAX};
 use holdfast_core::sometimes;
 use holdfast_core::versions::{Change, Clock, Due, Entry, Numbers, UNIX_MS_MIN, UndoPolicy, VersionId};
@@ -31,9 +31,10 @@ use super::{Position, of_bucket};
 use crate::multipart::UnfinishedUploads;
 
 /// An idle node learns of new rules within this time.
-const POLL_EVERY: Duration = Duration::from_secs(30);
+const POLL_EVERY: Period = Period::of_seconds("poll for expiry rules", 30, 5);
 /// Rounds begin four times within the shortest age, and within these bounds.
-const ROUND_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3600));
+const ROUND_EVERY_MIN: Duration = Duration::from_secs(1);
+const ROUND_EVERY_MAX: Period = Period::of_seconds("expiry round", 3600, 15);
 /// After each page it rests this many times as long as its reads took.
 const RESTS: u32 = 10;
 const KEYS_AT_ONCE: usize = 8;
@@ -83,17 +84,18 @@ impl Expirer {
         let mut last_round: Option<(Instant, _)> = None;
         loop {
             let mut changes = self.settings.changes();
-            let mut pause = POLL_EVERY;
+            let mut pause = POLL_EVERY.get();
             if let Ok(reader) = Reader::new(&self.backend) {
                 let settings = self.settings.current().await.unwrap_or_else(|_| self.settings.last_known());
                 let policies =
                     Vec::from_iter(settings.policies().filter(|(_, it)| it.undo.rules().next().is_some()));
                 let shortest = policies.iter().filter_map(|(_, policy)| policy.undo.shortest_age_ms()).min();
                 let every = (Duration::from_millis(shortest.unwrap_or(u64::MAX)) / 4)
-                    .clamp(ROUND_EVERY.0, ROUND_EVERY.1);
+                    .clamp(ROUND_EVERY_MIN, ROUND_EVERY_MAX.get());
                 // Any change of the settings may be a new rule, but S3 clients make many.
                 let is_due = last_round.is_none_or(|(at, version)| {
-                    at.elapsed() >= if version == settings.version { every } else { every.min(POLL_EVERY) }
+                    at.elapsed()
+                        >= if version == settings.version { every } else { every.min(POLL_EVERY.get()) }
                 });
                 if is_due && !policies.is_empty() {
                     for (bucket, policy) in &policies {
@@ -106,8 +108,8 @@ impl Expirer {
                 }
                 pause = pause.min(every);
             }
-            sleep(ROUND_EVERY.0).await;
-            drop(timeout(pause - ROUND_EVERY.0, changes.changed()).await);
+            sleep(ROUND_EVERY_MIN).await;
+            drop(timeout(pause - ROUND_EVERY_MIN, changes.changed()).await);
         }
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::NodeId;
+use holdfast_core::limit::Period;
 use node_cluster::is_foreign;
 use tokio::time::{sleep, timeout};
 
@@ -26,7 +27,7 @@ const REGISTRY_WAIT: Duration = Duration::from_secs(1);
 /// The pause before a registry that did not answer is asked again.
 const RETRY_EVERY: Duration = Duration::from_millis(200);
 /// How often a registry that may have been emptied, or a disk that was full, is given the records again.
-const RENEW_EVERY: Duration = Duration::from_secs(60);
+const RENEW_EVERY: Period = Period::of_seconds("renewal of the claim", 60, 5);
 
 /// Errors if the process that last used this folder still runs, as after cloning a live machine. Call it before
 /// listening, since the address may be this process's own.
@@ -131,7 +132,7 @@ impl Claim {
     /// Keeps the registry's record for as long as the process runs.
     pub(crate) async fn renew(&self) {
         while self.own.is_checkable() {
-            sleep(RENEW_EVERY).await;
+            sleep(RENEW_EVERY.get()).await;
             drop(self.registry.record_holder(self.node, &self.own, |_| true).await);
         }
     }
@@ -174,7 +175,7 @@ pub(crate) async fn keep_gate(env: &Env, gate: &Gate) {
         });
         if let Err(error) = stored.await {
             tracing::warn!(%error, "the feature level and the peers' incarnations cannot be stored; trying again later");
-            sleep(RENEW_EVERY).await;
+            sleep(RENEW_EVERY.get()).await;
             gate.changed.notify_one();
         }
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::compaction::{self, Conditions, Returns};
+use holdfast_core::limit::Period;
 use holdfast_core::sometimes;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -29,7 +30,7 @@ const WITHHELD_POLL: Duration = Duration::from_secs(2);
 /// The pause after a failed round doubles up to this.
 const RETRY_MAX: Duration = Duration::from_secs(16);
 /// A failed rebuild may have copied most of the index in vain.
-const REBUILD_RETRY: Duration = Duration::from_secs(600);
+const REBUILD_RETRY: Period = Period::of_seconds("retry of an index rebuild", 600, 2);
 
 /// The space that bodies up to 1 MiB take, as of the last checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -75,6 +76,8 @@ pub(super) struct Compactor {
     /// The free space when the rebuild in progress began.
     rebuilding: Option<u64>,
     rebuild_not_before: Instant,
+    /// The bytes of all heads at the last rebuild. Until they change, another one would give the same file.
+    rebuilt_head_bytes: Option<u64>,
     returns: Returns,
     started: Instant,
 }
@@ -90,6 +93,7 @@ impl Compactor {
             emptied: BTreeSet::new(),
             rebuilding: None,
             rebuild_not_before: Instant::now(),
+            rebuilt_head_bytes: None,
             returns: Returns::default(),
             started: Instant::now(),
         }
@@ -143,8 +147,9 @@ impl Compactor {
             return Ok(false);
         }
         let migrates = legacy_bodies.is_some_and(|left| left > 0);
+        let has_changed = self.rebuilt_head_bytes != Some(head_bytes);
         let is_bloated = legacy_bodies.is_some()
-            || compaction::is_index_bloated(index_bytes, head_bytes, self.segment_bytes);
+            || has_changed && compaction::is_index_bloated(index_bytes, head_bytes, self.segment_bytes);
         let rebuilds =
             self.rebuilding.is_some() || is_bloated && !migrates && Instant::now() >= self.rebuild_not_before;
         let has_work = !plan.victims.is_empty() || migrates || rebuilds;
@@ -166,7 +171,7 @@ impl Compactor {
             return Err(StoreError::DiskFull.into());
         }
         if rebuilds {
-            self.rebuild(free_bytes).await;
+            self.rebuild(free_bytes, head_bytes).await;
         }
         Ok(has_work)
     }
@@ -220,18 +225,20 @@ impl Compactor {
         Ok(())
     }
 
-    async fn rebuild(&mut self, free_bytes: u64) {
+    async fn rebuild(&mut self, free_bytes: u64, head_bytes: u64) {
         let began = Instant::now();
         let floor = (*self.rebuilding.get_or_insert(free_bytes) / 2).min(2 * self.reserve_bytes);
         match self.relocator.index_job(IndexJob::Rebuild { free_bytes_min: floor }).await {
             Ok(false) => relocator::pause(began, 1).await,
             Ok(true) => {
+                sometimes!("the index is rebuilt");
+                self.rebuilt_head_bytes = Some(head_bytes);
                 tracing::info!("rebuilt the index to give its unused space back");
                 (self.rebuilding, self.rebuild_not_before) = (None, Instant::now() + SURVEY_PAUSE);
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot rebuild the index now; it keeps its size");
-                (self.rebuilding, self.rebuild_not_before) = (None, Instant::now() + REBUILD_RETRY);
+                (self.rebuilding, self.rebuild_not_before) = (None, Instant::now() + REBUILD_RETRY.get());
             }
         }
     }

@@ -27,7 +27,7 @@ use crate::store::index::snapshot::{Side, Snapshot};
 /// Heads that are read at a time.
 const PAGE: Limit = Limit::new("salvaged rows", 1000, 2);
 /// What is written in one transaction.
-const GENERATION_BYTES: u64 = 16 << 20;
+const GENERATION_BYTES: Limit = Limit::new("repaired bytes per transaction", 16 << 20, 4 << 10);
 /// Keys at which the walk begins again between two ends.
 const TRIES: usize = 256;
 /// Bytes in which two keys differ that the middle between them is made of.
@@ -237,7 +237,7 @@ impl Mending {
             Err(StoreError::Failed(why)) => return Err(CommitError::Failed(why)),
             Err(_) => self.lost.extend(String::from_utf8(key.to_vec())),
         }
-        if self.some.log_bytes >= GENERATION_BYTES { self.write() } else { Ok(()) }
+        if self.some.log_bytes >= GENERATION_BYTES.get() as u64 { self.write() } else { Ok(()) }
     }
 
     fn write(&mut self) -> Result<(), CommitError> {
