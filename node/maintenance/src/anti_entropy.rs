@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::limit::Limit;
+use holdfast_core::limit::{Limit, Period};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Digest;
 use holdfast_core::register::ranges::KeyRange;
@@ -33,9 +33,9 @@ use crate::rebalancer::Rebalancer;
 use crate::record_copier::{Copied, RecordCopier, Refusals, Sources};
 
 /// Where nothing is lacking.
-const EVERY: Duration = Duration::from_secs(30);
+const EVERY: Period = Period::of_seconds("anti-entropy round", 30, 5);
 /// Where a digest was another one: whether it stays so.
-const AGAIN: Duration = Duration::from_secs(10);
+const AGAIN: Period = Period::of_seconds("anti-entropy recheck", 10, 2);
 /// Where something is: then twice as late each time.
 const SOON_MS: Limit = Limit::new("anti-entropy pause", 100, 1000);
 const SOON_MAX: Duration = Duration::from_secs(5);
@@ -143,7 +143,7 @@ impl AntiEntropy {
             }
             let lacking = self.compare_once(&mut rounds).await;
             Workers::did("compared replicas");
-            let pause = if rounds.different.is_empty() { EVERY } else { AGAIN };
+            let pause = if rounds.different.is_empty() { EVERY.get() } else { AGAIN.get() };
             if lacking {
                 // What waits for the rest to end need not wait for another pause.
                 let rest = rounds.rests_until.and_then(|until| until.checked_duration_since(Instant::now()));
@@ -185,12 +185,12 @@ impl AntiEntropy {
         self.census.lock().ended
     }
 
-    /// One round. Answers whether anything is lacking here, or on a node that answers.
+    /// One round. Answers whether anything is lacking here, or may be on a node that is up.
     async fn compare_once(&self, rounds: &mut Rounds) -> bool {
         let Some(view) = self.cluster.view() else { return false };
         self.store.mend_if_due();
         let (began, own) = (Instant::now(), self.store.digests());
-        let all = rounds.all_asked.is_none_or(|at| at.elapsed() >= EVERY);
+        let all = rounds.all_asked.is_none_or(|at| at.elapsed() >= EVERY.get());
         if all {
             rounds.all_asked = Some(Instant::now());
         }
@@ -243,9 +243,13 @@ impl AntiEntropy {
         }
         self.census.lock().confirm(began, &mine);
         mine = &mine | &kept;
-        let lacks_there = answers.iter().any(|(node, told)| {
-            told.life != self.cluster.peers.life_of(*node)
-                || !(&view.held_by(*node) - &told.complete).is_empty()
+        let lacks_there = shared.iter().any(|(node, _)| match answers.get(node) {
+            Some(told) => {
+                told.life != self.cluster.peers.life_of(*node)
+                    || !(&view.held_by(*node) - &told.complete).is_empty()
+            }
+            // Only a suspected peer starts a round when it is back. This one may have restarted too quickly for that.
+            None => self.cluster.peers.links.is_healthy(*node),
         });
         {
             let mut census = self.census.lock();
