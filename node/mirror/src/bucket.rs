@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use holdfast_core::limit::{Limit, Period};
 use holdfast_core::mirror::{Losses, Pending};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
@@ -29,12 +30,12 @@ const SILENT_MAX: Duration = Duration::from_secs(25);
 pub(crate) const UNNOTICED_MS_MAX: u64 = 3000;
 /// By then, the requests of a killed predecessor have ended, and so have the own ones that timed out.
 const SETTLED_AFTER: Duration = Duration::from_secs(120);
-const COMPARE_EVERY: Duration = Duration::from_secs(86_400);
+const COMPARE_EVERY: Period = Period::of_seconds("comparison of a mirror", 86_400, 60);
 /// Between saves of the progress and the held deletes, while there are new ones. S3 charges for each write, and may keep its versions.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 const SAVE_TO_S3_EVERY: Duration = Duration::from_secs(10);
 /// The horizon of an idle bucket moves after so many such periods.
-const IDLE_PERIODS: u32 = 60;
+const IDLE_PERIODS: Limit = Limit::new("idle periods of a mirror", 60, 2);
 /// An idle bucket's standing is read after so many.
 const CHECK_PERIODS: u32 = 5;
 const PAUSE_MIN: Duration = Duration::from_millis(250);
@@ -46,6 +47,10 @@ pub(crate) struct Bucket {
     has_keys: Notify,
     /// While there is no watch: since when changes are missed.
     deaf_since_ms: Mutex<Option<u64>>,
+    /// Since when the source was unreachable, until the watch is heard again. Its stream may stall far longer than the outage.
+    outage_since_ms: Mutex<Option<u64>>,
+    /// When this run took the bucket on.
+    began_ms: u64,
     /// When the last message of the watch came.
     heard_ms: Mutex<u64>,
     compare_at: Mutex<Instant>,
@@ -78,6 +83,8 @@ impl Bucket {
             filled: OnceCell::new(),
             last_differed: Mutex::default(),
             deaf_since_ms: Some(now_ms).into(),
+            outage_since_ms: Mutex::default(),
+            began_ms: now_ms,
             heard_ms: Mutex::default(),
             compare_at: (Instant::now() + SETTLED_AFTER).into(),
         }
@@ -85,15 +92,26 @@ impl Bucket {
 
     /// `unheard_ms`: since when the source has not answered.
     pub(crate) fn counts(&self, unheard_ms: Option<u64>) -> Counts {
-        let (mut pending_ms, deaf_since_ms) = (self.pending.lock().oldest_ms(), *self.deaf_since_ms.lock());
+        let mut pending_ms = self.pending.lock().oldest_ms();
+        let deaf_since_ms = *self.deaf_since_ms.lock();
+        let unheard_ms = self.outage_since_ms.lock().or(unheard_ms);
         // A change is older than its report. That matters once the source may be lost.
         if deaf_since_ms.or(unheard_ms).is_some() {
             pending_ms = pending_ms.map(|at| at.saturating_sub(UNNOTICED_MS_MAX));
         }
         let oldest_ms = [pending_ms, deaf_since_ms, unheard_ms].into_iter().flatten().min();
-        Counts {
-            lag: Duration::from_millis(oldest_ms.map_or(0, |at| self.syncer.run.now_ms() - at)),
-            ..*self.syncer.counts.lock()
+        let mut lag_ms = oldest_ms.map_or(0, |at| self.syncer.run.now_ms() - at);
+        // Until this run has caught up, the target may lack all that has changed since an earlier run did.
+        if oldest_ms.is_some_and(|at| at <= self.began_ms) {
+            lag_ms = lag_ms.max(self.syncer.progress.horizon_age_ms().unwrap_or(0));
+        }
+        Counts { lag: Duration::from_millis(lag_ms), ..*self.syncer.counts.lock() }
+    }
+
+    /// The source answers again, after it has not since `since_ms`.
+    pub(crate) fn on_outage_ended(&self, since_ms: u64) {
+        if self.deaf_since_ms.lock().is_none() {
+            self.outage_since_ms.lock().get_or_insert(since_ms);
         }
     }
 
@@ -274,7 +292,7 @@ impl Bucket {
                 progress.reach(sample, Reached::Sample).await
             };
             self.tolerate(moved.await)?;
-            for _ in 0..IDLE_PERIODS {
+            for _ in 0..IDLE_PERIODS.get() {
                 sleep(self.save_period()).await;
                 if progress.has_news() {
                     break;
@@ -335,10 +353,16 @@ impl Bucket {
                 Ok(Some(mut changes)) => {
                     let mut heard_ms = self.deaf_since_ms.lock().take().unwrap_or_default();
                     self.pending.lock().on_missed(heard_ms);
+                    // What an outage has held up arrives within this span, and is as old as its start.
+                    let mut backlog_ms = 0..0;
                     while let Ok(Some(Ok(keys))) = timeout(SILENT_MAX, changes.next()).await {
                         let (mut pending, now_ms) = (self.pending.lock(), run.now_ms());
+                        if let Some(since_ms) = self.outage_since_ms.lock().take() {
+                            backlog_ms = since_ms..now_ms + UNNOTICED_MS_MAX;
+                        }
+                        let at_ms = if backlog_ms.contains(&now_ms) { backlog_ms.start } else { now_ms };
                         match keys {
-                            Some(keys) => keys.into_iter().for_each(|key| pending.on_changed(key, now_ms)),
+                            Some(keys) => keys.into_iter().for_each(|key| pending.on_changed(key, at_ms)),
                             None => pending.on_missed(heard_ms),
                         }
                         heard_ms = now_ms.saturating_sub(UNNOTICED_MS_MAX);
@@ -346,6 +370,7 @@ impl Bucket {
                         self.has_keys.notify_one();
                     }
                     *self.deaf_since_ms.lock() = Some(heard_ms);
+                    *self.outage_since_ms.lock() = None;
                 }
                 Ok(None) => {
                     let since_ms = self.deaf_since_ms.lock().replace(run.now_ms());
@@ -384,7 +409,7 @@ impl Bucket {
             sleep(pause).await;
             let began = Instant::now();
             if began >= *self.compare_at.lock() {
-                *self.compare_at.lock() = began + COMPARE_EVERY;
+                *self.compare_at.lock() = began + COMPARE_EVERY.get();
             } else if !self.pending.lock().needs_comparison() {
                 continue;
             }

@@ -70,8 +70,7 @@ impl Mirror {
     /// By the target's bucket. A follower that waits to learn its buckets has one without a name, for its lag.
     pub fn counts(&self) -> Vec<(String, Counts)> {
         let now_ms = self.run.now_ms();
-        let unheard_ms = Some(self.settings.fresh_ms()).filter(|at| at + UNNOTICED_MS_MAX < now_ms);
-        let unheard_ms = unheard_ms.map(|at| at.saturating_sub(UNNOTICED_MS_MAX));
+        let unheard_ms = self.unheard_since(self.settings.fresh_ms());
         let lagging =
             |since_ms: u64| Counts { lag: Duration::from_millis(now_ms - since_ms), ..Counts::default() };
         let mut counts = Vec::from_iter(
@@ -189,10 +188,24 @@ impl Mirror {
         tokio::select! {
             biased;
             ended = buckets => ended,
-            ended = self.repeat(SETTINGS_EVERY, || self.settings.sync()) => ended,
+            ended = self.repeat(SETTINGS_EVERY, || self.sync_settings()) => ended,
             ended = self.repeat(pause(&*self.run.target), || self.check_standbys()) => ended,
             ended = self.repeat(pause(&*self.run.source), || self.add_buckets()), if self.run.options.buckets.is_empty() => ended,
         }
+    }
+
+    async fn sync_settings(&self) -> Result<()> {
+        let fresh_ms = self.settings.fresh_ms();
+        self.settings.sync().await?;
+        if let Some(since_ms) = self.unheard_since(fresh_ms).filter(|_| fresh_ms > 0) {
+            self.buckets.lock().iter().for_each(|bucket| bucket.on_outage_ended(since_ms));
+        }
+        Ok(())
+    }
+
+    /// Since when changes may have been missed, if the answer at `fresh_ms` is too long ago.
+    fn unheard_since(&self, fresh_ms: u64) -> Option<u64> {
+        (fresh_ms + UNNOTICED_MS_MAX < self.run.now_ms()).then(|| fresh_ms.saturating_sub(UNNOTICED_MS_MAX))
     }
 
     async fn repeat<F: Future<Output = Result<()>>>(

@@ -145,6 +145,11 @@ impl Progress {
         Some(Synced { unix_ms, has_latest })
     }
 
+    /// How long ago the target last had every change, if it ever had.
+    pub(crate) fn horizon_age_ms(&self) -> Option<u64> {
+        self.state.lock().horizon.unix_ms.map(|at| self.run.source_unix_ms().saturating_sub(at))
+    }
+
     /// Whether a new horizon would differ in more than its time.
     pub(crate) fn has_news(&self) -> bool {
         let state = self.state.lock();

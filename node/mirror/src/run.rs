@@ -84,6 +84,8 @@ pub(crate) struct Run {
     /// When the bytes so far have been paid for.
     paced_until: Mutex<Instant>,
     began: Instant,
+    /// The same moment by the source's clock.
+    began_unix_ms: Mutex<u64>,
 }
 
 impl Survey {
@@ -111,11 +113,17 @@ impl Run {
             large: Semaphore::new(LARGE_OBJECTS_MAX),
             paced_until: began.into(),
             began,
+            began_unix_ms: Mutex::default(),
         }
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
         self.began.elapsed().as_millis() as u64
+    }
+
+    /// The time by the source's clock, as far as its last answer tells.
+    pub(crate) fn source_unix_ms(&self) -> u64 {
+        *self.began_unix_ms.lock() + self.now_ms()
     }
 
     /// The source's settings as they were last seen.
@@ -166,6 +174,7 @@ impl Run {
         }
         let mark = settings.mark.unwrap_or(0);
         let unix_ms = if settings.now_unix_ms > 0 { settings.now_unix_ms } else { unix_ms() };
+        *self.began_unix_ms.lock() = unix_ms.saturating_sub(self.now_ms());
         if is_first || settings.version != survey.settings.version {
             let mut latest = self.survey.lock();
             let was_overtaken =
