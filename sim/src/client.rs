@@ -8,6 +8,7 @@ mod list;
 mod many;
 mod others;
 mod plain;
+mod reports;
 mod streams;
 
 pub use plain::Course;
@@ -17,13 +18,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast::{
-    Client, ClientOptions, ClusterStatus, Code, Condition, DeleteOptions, Deleted, Error, GetOptions, OpId,
-    Outcome, PutOptions, Range, Version,
+    Client, ClientOptions, Code, Condition, DeleteOptions, Deleted, Error, GetOptions, OpId, Outcome,
+    PutOptions, Range, Version,
 };
 use holdfast_core::ids::{ObjectName, UploadId};
 use parking_lot::Mutex;
 
 use crate::ambient::{SimAmbient, WallClock};
+use crate::availability::Call;
 use crate::browser::web::{Doubled, Web};
 use crate::browser::{Browser, PutParts};
 use crate::history::{Action, History, OpNumber, Seen};
@@ -306,9 +308,15 @@ impl SimClient {
         if let Some(browser) = &self.browser {
             let body = body_of(text, filler);
             let metadata = vec![TEXT.to_owned(), text.to_owned()];
-            return browser.put(PutParts { key, body, metadata, condition }).await;
+            return self
+                .call()
+                .writing(key)
+                .of(browser.put(PutParts { key, body, metadata, condition }))
+                .await;
         }
-        self.send_natively(key, text, filler, PutOptions { condition, op_id, ..PutOptions::default() }).await
+        let put =
+            self.send_natively(key, text, filler, PutOptions { condition, op_id, ..PutOptions::default() });
+        self.call().writing(key).of(put).await
     }
 
     async fn send_natively(
@@ -397,11 +405,13 @@ impl SimClient {
         let known = may_choose_id && self.random.fork(&format!("delete {op:?}")).one_in(2);
         let op_id = known.then(|| self.client.fresh_op_id()).filter(|_| self.browser.is_none());
         let options = DeleteOptions { condition, op_id, ..DeleteOptions::default() };
+        let call = self.call().writing(key);
         let result = match &self.browser {
-            Some(browser) => {
-                browser.delete(key, condition).await.map(|(found, version)| Deleted { found, version })
-            }
-            None => self.client.delete(BUCKET, key, options).await,
+            Some(browser) => call
+                .of(browser.delete(key, condition))
+                .await
+                .map(|(found, version)| Deleted { found, version }),
+            None => call.of(self.client.delete(BUCKET, key, options)).await,
         };
         match &result {
             Ok(Deleted { found: true, version }) => {
@@ -422,9 +432,10 @@ impl SimClient {
     /// Reads: the version and the text in front of the body.
     pub async fn get(&self, key: &str) -> Result<Option<(Version, String)>, Error> {
         let op = self.history.begin(&self.name, key, Action::Read);
+        let call = self.call().reading(key);
         let got = match &self.browser {
-            Some(browser) => browser.get(key).await,
-            None => self.fetch(key, op).await,
+            Some(browser) => call.of(browser.get(key)).await,
+            None => call.of(self.fetch(key, op)).await,
         };
         self.end_get(op, got)
     }
@@ -474,10 +485,11 @@ impl SimClient {
     /// Reads a head: the version.
     pub async fn head(&self, key: &str) -> Result<Option<Version>, Error> {
         let op = self.history.begin(&self.name, key, Action::Read);
+        let call = self.call().reading(key);
         let head = match &self.browser {
-            Some(browser) => browser.head(key).await.map(|info| of_wire(&info)),
+            Some(browser) => call.of(browser.head(key)).await.map(|info| of_wire(&info)),
             None => {
-                let head = self.client.head(BUCKET, key).await;
+                let head = call.of(self.client.head(BUCKET, key)).await;
                 head.map(|head| (head.info.version, text_of(&head.info.metadata)))
             }
         };
@@ -503,9 +515,9 @@ impl SimClient {
         SimRegistry::new(Arc::new(self.net.clone()), format!("registry:{}", registry::PORT))
     }
 
-    /// How the cluster does, as `node` sees it.
-    pub async fn status_of(&self, node: &str) -> Result<ClusterStatus, Error> {
-        self.only(node).cluster_status().await
+    /// A call that begins now, for the oracle `available`.
+    pub(crate) fn call(&self) -> Call {
+        Call::begin(&self.name, self.oracles.oldest_layout())
     }
 
     /// What a mutation's refusal means for the history.

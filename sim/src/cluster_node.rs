@@ -84,13 +84,17 @@ pub const ADMIN_KEY: &str = "the-admin-key-of-a-simulated-cluster";
 
 /// Mutual TLS between peers, keyed digests and encrypted settings. With `is_enforced`, clients need tokens too.
 pub fn secured(is_enforced: bool) -> Security {
+    Security { secrets: Some(secrets_of(&[0])), is_enforced, ..Security::default() }
+}
+
+/// The secrets file with the keys of these generations, of which the first is in use. A world begins with generation 0.
+pub(crate) fn secrets_of(generations: &[usize]) -> Secrets {
+    let keys = |kind: usize| {
+        Vec::from_iter(generations.iter().map(|number| format!("{ADMIN_KEY}-{}", 2 * number + kind)))
+    };
     let file =
-        format!("data-key = '{ADMIN_KEY}-1'\npeer-secrets = ['{ADMIN_KEY}-2']\nadmin-keys = ['{ADMIN_KEY}']");
-    Security {
-        secrets: Some(Secrets::parse(&file).expect("they are long enough")),
-        is_enforced,
-        ..Security::default()
-    }
+        format!("data-key = {:?}\npeer-secrets = {:?}\nadmin-keys = ['{ADMIN_KEY}']", keys(1), keys(2));
+    Secrets::parse(&file).expect("they are long enough")
 }
 
 pub(crate) fn disk_keys() -> OperatorKeys {

@@ -165,7 +165,7 @@ impl Worker {
         let mut first = self.run(job.clone(), false)?;
         // Mixed plans draw aimed faults themselves, and with a fault the calm model would draw other calls.
         if first.failure.is_none()
-            && matches!(job, Job::Seed(seed, _) if !matches!(Family::of(seed), Family::Mixed | Family::Api | Family::TwoSites | Family::Upkeep))
+            && matches!(job, Job::Seed(seed, _) if !matches!(Family::of(seed), Family::Mixed | Family::Api | Family::TwoSites | Family::Upkeep | Family::Procedures))
         {
             for plan in aimed::repeats(job.plan(), first.played.rare.clone()).take(repeats) {
                 let repeat = Job::Plan(Box::new(plan));
@@ -177,6 +177,10 @@ impl Worker {
                 first.hash += &outcome.hash;
                 *first.fired.entry("repeat-with-a-fault".to_owned()).or_default() += 1;
                 first.reached.extend(outcome.reached);
+                first.tally.add(outcome.tally);
+                for (excuse, counts) in outcome.excuses {
+                    first.excuses.entry(excuse).or_default().add(counts);
+                }
             }
         }
         Ok((job, first))
@@ -297,6 +301,7 @@ impl Outcome {
             settled: 0,
             fired: crate::fired::fired().into_iter().map(|(kind, times)| (kind.to_owned(), times)).collect(),
             excuses: crate::excuses::uses(),
+            tally: crate::tally::so_far(),
             recovery_ms: 0,
             record: None,
             reached: Vec::new(),
@@ -326,7 +331,8 @@ fn carry_out(plan: Plan, lines: bool) -> ! {
             panics::end_the_process();
         }
         real_world::forbid();
-        let logs = lines.then(|| trace.capture_logs("warn,node=debug,holdfast=debug,sim=debug"));
+        // Made in any case: its hash maps change the keys of all later ones, and with them the runtime's random choices.
+        let logs = Some(trace.capture_logs("warn,node=debug,holdfast=debug,sim=debug")).filter(|_| lines);
         let (mut outcome, world) = run(&plan, &trace);
         if let Some(failure) = &mut outcome.failure {
             failure.lines = trace.last_lines(LINES_KEPT);

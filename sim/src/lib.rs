@@ -19,6 +19,7 @@
 //! * [`disk`], [`ambient`], [`registry`]: the world of a node, as parameters.
 //! * [`oracles`]: whether what nodes do can be, checked across all of them.
 //! * [`excuses`]: how often the oracles look away.
+//! * [`tally`]: which callers and refusals have occurred.
 //! * [`reach`]: whether what can happen in the product's code has happened.
 //! * [`mutants`]: planted bugs, and whether all of this finds them.
 //! * [`relayout`]: layouts that may follow one another.
@@ -26,6 +27,7 @@
 mod actors;
 pub mod ambient;
 mod audit;
+mod availability;
 mod browser;
 pub mod checks;
 pub mod cli;
@@ -60,7 +62,9 @@ pub mod report;
 pub mod run;
 pub mod shrink;
 pub mod sum;
+pub mod tally;
 pub mod trace;
+mod troubles;
 mod two_sites;
 mod upkeep;
 pub mod workload;

@@ -17,6 +17,7 @@ use self::model::Model;
 use crate::ambient::{SimAmbient, WallClock};
 use crate::client::SimClient;
 use crate::disk::{DiskFault, FileKind, SimDisk, Strike};
+use crate::excuses::{Check, Excuse};
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::released::{self, Released};
@@ -148,7 +149,7 @@ impl LoneStore {
         for (operation, answer) in operations.iter().zip(answers.into_iter().flatten()) {
             match answer {
                 Ok(answer) => self.model.on_answered(operation, &answer)?,
-                Err(error) if error == StoreError::DiskFull || self.has_failed() => {
+                Err(error) if error == StoreError::DiskFull || self.excuses_error() => {
                     self.model.on_failed(operation);
                     self.store.take_if(|_| error != StoreError::DiskFull);
                 }
@@ -161,7 +162,7 @@ impl LoneStore {
     async fn compare(&mut self, store: &Store) -> Result<(), String> {
         match self.model.compare(store).await {
             Ok(compared) => compared,
-            Err(_) if self.has_failed() => {
+            Err(_) if self.excuses_error() => {
                 self.store = None;
                 Ok(())
             }
@@ -199,10 +200,14 @@ impl LoneStore {
                         return Ok(store);
                     }
                 }
-                Err(_) if self.has_failed() => self.disk.set_capacity(None),
+                Err(_) if self.excuses_error() => self.disk.set_capacity(None),
                 Err(error) => return Err(format!("the store does not open: {error}")),
             }
         }
+    }
+
+    fn excuses_error(&self) -> bool {
+        Excuse::DiskFailure.passes(Check { holds: false, is_excused: self.has_failed() })
     }
 
     fn has_failed(&self) -> bool {

@@ -118,6 +118,9 @@ pub struct Plan {
     /// Whether the buckets have webhooks, whose receiver fails and hangs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hooks: bool,
+    /// Whether a client polls the nodes' status. That also makes them probe their idle links.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub monitored: bool,
     /// The seed of the product's [limits](holdfast_core::limit); 0: as in production.
     #[serde(default)]
     pub limits: u32,
@@ -381,13 +384,27 @@ impl Plan {
                 Verb::Api => (Vec::from_iter(crate::audit::calls().map(|call| call.0)), 0),
                 Verb::Store => (crate::lone_store::CALLS.map(|call| call.0).into(), 1 << 20),
                 Verb::TwoSites => (crate::two_sites::CALLS.map(|call| call.0).into(), 0),
-                Verb::Upkeep => (crate::upkeep::CALLS.map(|call| call.0).into(), 0),
+                Verb::Upkeep => {
+                    ([&crate::upkeep::CALLS.map(|call| call.0)[..], &crate::upkeep::PROCEDURES].concat(), 0)
+                }
                 _ => (Vec::new(), 1 << 30),
             };
             if !op.call.as_deref().map_or(calls.is_empty(), |call| calls.contains(&call)) {
                 return Err(PlanError(format!(
                     "ops[{at}] names no call of its verb: `call` must be one of {calls:?}"
                 )));
+            }
+            let is_calm = self.faults.iter().all(|planned| planned.fault.only_delays());
+            let is_pair = |caller| {
+                crate::audit::pairs()
+                    .iter()
+                    .any(|pair| (Some(pair.0), pair.1) == (op.call.as_deref(), caller))
+            };
+            if op.caller.is_some_and(|caller| op.verb != Verb::Api || !is_pair(caller)) {
+                return Err(PlanError(format!("ops[{at}]: its call takes no `caller`")));
+            }
+            if !is_calm && crate::audit::needs_calm(op) {
+                return Err(PlanError(format!("ops[{at}] cannot be retried, so faults may only delay")));
             }
             if op.bytes > bytes_max {
                 return Err(PlanError(format!("ops[{at}]: its verb takes at most {bytes_max} `bytes`")));
@@ -409,7 +426,8 @@ impl Plan {
             "the verb two-sites needs `enforced` and the direct mode, and takes no faults or other verbs"
                 .to_owned()
         } else if (self.has_verb(Verb::Upkeep) || self.machines.is_some()) && !crate::upkeep::suits(self) {
-            "the verb upkeep needs 3 or more `machines`, a `reserve` and the direct mode, and takes no faults or other verbs"
+            "the verb upkeep needs 3 or more `machines`, a `reserve` and the direct mode, and takes no faults or other verbs. \
+             Its procedures need 4 `machines`, and `rotate` needs `enforced`"
                 .to_owned()
         } else {
             return Ok(());

@@ -53,7 +53,7 @@ pub fn all_points() -> Vec<DeclaredPoint> {
 }
 
 /// The Rust files in the `src` folders of the product's crates, sorted.
-pub(crate) fn product_sources(root: &Path) -> io::Result<Vec<PathBuf>> {
+pub fn product_sources(root: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for name in CRATES {
         sources(&root.join(name), &mut files)?;

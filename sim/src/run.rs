@@ -19,9 +19,10 @@ use holdfast_core::ids::Partition;
 use tokio::time::Instant;
 
 use crate::actors::{self, Actors};
+use crate::availability;
 use crate::checks::{self, GUILTY_MAX};
 use crate::client::BUCKET;
-use crate::excuses::{Check, Excuse};
+use crate::excuses::{Check, Deadline, Excuse};
 use crate::faults::{Fault, aimed};
 use crate::finale;
 use crate::fired::fire;
@@ -34,8 +35,9 @@ use crate::played::{self, Played, plays};
 use crate::random::Random;
 use crate::released::Released;
 use crate::trace::Trace;
+use crate::troubles::{self, Span, Trouble};
 use crate::workload::{PlannedOp, Program, Verb, keys};
-use crate::world::{Job, World, zone_of};
+use crate::world::{Job, REGISTRY, World, zone_of};
 use outcome::NOT_LINEARIZABLE;
 pub use outcome::{Failure, Outcome};
 pub(crate) use outcome::{OUT_OF_TIME, UNDECIDED};
@@ -44,11 +46,14 @@ pub(crate) use outcome::{OUT_OF_TIME, UNDECIDED};
 const LIVE_WITHIN: Duration = Duration::from_secs(5);
 /// Nor does a cluster that does not become whole.
 const WHOLE_WITHIN: Duration = Duration::from_secs(30);
+/// Where nothing moves, a healed cluster is healthy sooner than a periodic round of anti-entropy would make it.
+const HEALTHY_WITHIN: Duration = Duration::from_secs(25);
 /// Nor one where partitions go on moving.
 pub(crate) const SETTLED_WITHIN: Duration = Duration::from_secs(90);
-/// Nor one whose nodes are not all registered again. A change that a watch kept to itself is seen when the registry is
-/// listed again, after 30 s.
-const REGISTERED_WITHIN: Duration = Duration::from_secs(45);
+/// A dead watch of the registry is noticed after 10 s.
+const REGISTERED_WITHIN: Duration = Duration::from_secs(15);
+/// A change that a watch has lost is seen when the registry is listed again, after 30 s.
+const RELISTED_WITHIN: Duration = Duration::from_secs(45);
 /// Nodes look so often, a few times over, which uploads have expired.
 pub(crate) const SWEPT_WITHIN: Duration = Duration::from_secs(15);
 /// Keys that every client must write and read then, at most.
@@ -84,6 +89,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
     crate::workload::crowd_keys(plan);
     holdfast_core::limit::draw_all(plan.limits);
     holdfast_core::sometimes::observe(&OBSERVER);
+    troubles::begin_recording();
     let mut run = Run::new(plan, trace);
     if trace.keeps_lines() {
         run.world.fabric().keep_messages();
@@ -113,6 +119,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> (Outcome, World) {
         settled,
         fired: run.world.fired().into_iter().map(|(kind, times)| (kind.to_owned(), times)).collect(),
         excuses: crate::excuses::uses(),
+        tally: crate::tally::so_far(),
         recovery_ms: u64::try_from(run.recovery.as_millis()).unwrap_or(u64::MAX),
     };
     (outcome, run.world)
@@ -182,10 +189,11 @@ impl<'p> Run<'p> {
         self.liveness()?;
         self.is_lawful()?;
         if !self.plan.has(Phase::Healing) {
-            return self.check();
+            return self.was_available().and_then(|()| self.check());
         }
         self.heal()?;
         self.is_lawful()?;
+        self.was_available()?;
         if self.plan.has(Phase::LastAct) {
             finale::play(&mut self.world, self.plan, self.random.fork("finale"))?;
             self.is_lawful()?;
@@ -194,6 +202,7 @@ impl<'p> Run<'p> {
         }
         // Before reads, which would remind the nodes of a forgotten event.
         self.actors.check_events(&mut self.world)?;
+        self.actors.check_next_event(&mut self.world)?;
         if self.plan.has(Phase::Reads) {
             self.read_everywhere()?;
             self.is_lawful()?;
@@ -229,6 +238,11 @@ impl<'p> Run<'p> {
         Ok(())
     }
 
+    /// The final phases judge their own calls.
+    fn was_available(&self) -> Result<(), Failure> {
+        availability::check(&self.world, self.plan).map_err(|why| Failure::of_oracle("available", why))
+    }
+
     fn whole(&mut self, what: &str) -> Result<(), Failure> {
         if self.world.becomes_whole(WHOLE_WITHIN) {
             return Ok(());
@@ -245,6 +259,7 @@ impl<'p> Run<'p> {
         }
         let core = self.core();
         if core.is_empty() {
+            Excuse::LostMajority.skips_check();
             return Ok(());
         }
         let rest: Vec<String> = self.world.nodes().into_iter().filter(|node| !core.contains(node)).collect();
@@ -273,9 +288,10 @@ impl<'p> Run<'p> {
         let told = self.succeed(Phase::Liveness, &although);
         let groups = self.voters().unwrap_or_default();
         if told.is_ok() && have_majorities(&core, &groups) && !self.plan.has(Phase::LastAct) {
-            self.actors.check_progress(&mut self.world, &core[0])?;
+            self.actors.check_progress(&mut self.world, &core)?;
         }
-        if told.is_ok() || have_majorities(&core, &groups) {
+        let is_excused = !have_majorities(&core, &groups);
+        if !Excuse::MoveToLostNode.passes(Check { holds: told.is_ok(), is_excused }) || told.is_ok() {
             return told;
         }
         // A layout that was on its way to the registry has come since, and these are not enough any more: until they
@@ -395,17 +411,30 @@ impl<'p> Run<'p> {
         while !self.world.restore_layout() && self.world.now() < limit {
             self.world.run_for(Duration::from_millis(100));
         }
-        let Err(told) = self.world.becomes_settled(SETTLED_WITHIN) else { return Ok(()) };
+        let began = self.world.now();
+        let has_damage = self.world.sound_nodes() != self.world.nodes();
+        let has_new_disk = self.plan.faults.iter().any(|planned| planned.fault.destroys());
+        let is_excused = has_damage || has_new_disk || self.world.layouts_since(0).len() > 1;
+        let deadline = Deadline {
+            prompt: HEALTHY_WITHIN,
+            late: SETTLED_WITHIN,
+            excuse: Excuse::Rebalancing,
+            is_excused,
+        };
+        let Err(told) = self.world.becomes_settled(deadline.limit()) else {
+            deadline.on_met(began);
+            return Ok(());
+        };
         let why = format!(
-            "partitions still move, or are not whole, {} s after all was healed{told}",
-            SETTLED_WITHIN.as_secs()
+            "partitions still move, or are not whole, {:?} after all was healed{told}",
+            deadline.limit()
         );
         Err(Failure::new("not settled", why))
     }
 
     /// Every node sees that every node is registered: leases that were lost are taken again, and nobody misses it.
     fn registered(&mut self) -> Result<(), Failure> {
-        let nodes = self.world.sound_nodes();
+        let nodes = self.world.serving_nodes();
         let zones: Vec<String> = nodes.iter().map(|node| zone_of(node)).collect();
         let job = self.world.spawn("c0", move |client| async move {
             for node in &nodes {
@@ -419,23 +448,34 @@ impl<'p> Run<'p> {
                 }
             }
         });
-        if self.world.drive_until(self.world.now() + REGISTERED_WITHIN, || job.is_done()) {
+        let began = self.world.now();
+        let is_excused =
+            troubles::during(Span::last(RELISTED_WITHIN)).contains(&Trouble::Impaired(REGISTRY.into()));
+        let deadline = Deadline {
+            prompt: REGISTERED_WITHIN,
+            late: RELISTED_WITHIN,
+            excuse: Excuse::SilentRegistry,
+            is_excused,
+        };
+        if self.world.drive_until(began + deadline.limit(), || job.is_done()) {
+            deadline.on_met(began);
             return Ok(());
         }
-        let seconds = REGISTERED_WITHIN.as_secs();
+        let seconds = deadline.limit().as_secs();
         Err(Failure::new(
             "not registered",
             format!("some node is not registered, or not seen to be, after {seconds} s"),
         ))
     }
 
-    /// The first keys through every node, the others through one each, into the history. Who has a disk that has
-    /// destroyed something may answer with an error, and must not answer anything else that is wrong.
+    /// The first keys through every node, the others through one each, into the history. A node that is beyond
+    /// repair may answer with an error, and must not answer anything else that is wrong.
     fn read_everywhere(&mut self) -> Result<(), Failure> {
         let mut all = self.world.history().keys();
         all.extend(keys(self.plan.keys));
         let (nodes, keys) = (self.world.nodes(), Vec::from_iter(all));
-        let (sound, is_hopeless) = (self.world.sound_nodes(), self.world.is_hopeless());
+        let sound = self.world.serving_nodes();
+        let is_hopeless = self.world.is_hopeless();
         let told = self.world.call("c0", move |client| async move {
             for node in &nodes {
                 let of_others = |number: usize| sound.get(number % sound.len().max(1)) != Some(node);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::excuses::{Excuse, Use};
 use crate::reach::Reach;
 use crate::run::Outcome;
+use crate::tally::Tally;
 
 /// What all runs add up to.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +28,8 @@ pub struct Sum {
     pub fired: BTreeMap<String, (u64, u64)>,
     /// The counts of each excuse, with the first seed that needed it.
     pub excuses: BTreeMap<Excuse, (Use, Option<u64>)>,
+    /// The refusals and callers that occurred.
+    pub tally: Tally,
     /// Points of the product's code, and the runs that reached them.
     pub reach: Reach,
     /// Seeds that failed: how, and a sentence.
@@ -58,6 +61,7 @@ impl Sum {
             total.add(counts);
             *first_seed = first_seed.iter().copied().chain((counts.needed > 0).then_some(seed)).min();
         }
+        self.tally.add(outcome.tally);
         self.reach.note(seed, outcome.reached);
         if let Some(failure) = outcome.failure {
             self.failures.insert(seed, (failure.kind, failure.sentence));
@@ -103,6 +107,14 @@ impl fmt::Display for Sum {
         for (kind, (runs, times)) in &self.fired {
             writeln!(f, "  {kind:<26} {runs:>8} {times:>12}")?;
         }
+        writeln!(f, "refusals: so often")?;
+        for (name, times) in &self.tally.refusals {
+            writeln!(f, "  {name:<26} {times:>8}")?;
+        }
+        let pairs = crate::tally::pairs();
+        let made =
+            pairs.iter().filter(|(call, caller)| self.tally.calls.contains(&((*call).to_owned(), *caller)));
+        writeln!(f, "{} of {} pairs of a call and a kind of caller occurred", made.count(), pairs.len())?;
         writeln!(f, "excuses: checks that each applied to, those that needed it, and the first such seed")?;
         for (excuse, (Use { applied, needed }, first_seed)) in &self.excuses {
             let seed = first_seed.map_or("-".to_owned(), |seed| seed.to_string());

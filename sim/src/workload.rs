@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
 
 use crate::actors::Actors;
-use crate::client::{BUCKET, SimClient};
+use crate::audit::Caller;
+use crate::client::SimClient;
 use crate::disk::KEYS_BEGIN;
 use crate::plan::{Plan, TIME_MS};
 use crate::played::{self, Begun, plays};
@@ -53,6 +54,9 @@ pub struct PlannedOp {
     /// Which call, of the verbs `api`, `store` and `two-sites`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call: Option<String>,
+    /// The kind of caller of the verb `api`. `None`: mostly one with some right.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caller: Option<Caller>,
 }
 
 impl PlannedOp {
@@ -349,7 +353,17 @@ fn random_op(client: usize, at_ms: u64, keys: usize, style: Style, random: &mut 
     };
     let exponent = random.below(15);
     let bytes = usize::try_from(random.below(1 << exponent)).expect("below 16 KiB");
-    PlannedOp { client, at_ms, key: random.index(keys), verb, condition, bytes, seed: None, call: None }
+    PlannedOp {
+        client,
+        at_ms,
+        key: random.index(keys),
+        verb,
+        condition,
+        bytes,
+        seed: None,
+        call: None,
+        caller: None,
+    }
 }
 
 /// What one client does. Clones share what it has seen and how far it is: a client that vanishes is followed by one
@@ -486,7 +500,7 @@ impl Program {
                 None
             }
             Verb::Usage => {
-                let _ = client.raw().usage(BUCKET, random("usage").pick(&["", some_prefix(key)])).await;
+                let _ = client.usage(random("usage").pick(&["", some_prefix(key)])).await;
                 None
             }
             Verb::Watch

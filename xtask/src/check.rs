@@ -142,7 +142,7 @@ fn plan(files: &[String]) -> Result<(Vec<Step>, Selection), String> {
         }
     }
     // The seed sweeps alone take minutes.
-    let filter = format!("({}) - test(/^seeds::/)", tests.join(" + "));
+    let filter = format!("({}) - test(/^(seeds|everything_is_drawn)::/)", tests.join(" + "));
     if !tests.is_empty() {
         plan.steps.extend([Step::Build, Step::Suites]);
     }

@@ -13,6 +13,7 @@ use holdfast_core::error::{Code, Error, Reason};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName};
 use holdfast_core::image::ImageOptions;
+use holdfast_core::sometimes;
 use node_backend::backend::Backend;
 use node_backend::request::unauthenticated;
 use node_env::trail;
@@ -523,6 +524,13 @@ fn note_key(bucket: &BucketName, key: &str) {
 
 /// A denial as the caller is told.
 pub fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> Error {
+    match denial {
+        Denial::Origin => sometimes!("a request is refused with Denial::Origin"),
+        Denial::NoGrant => sometimes!("a request is refused with Denial::NoGrant"),
+        Denial::Website => sometimes!("a request is refused with Denial::Website"),
+        Denial::Type => sometimes!("a request is refused with Denial::Type"),
+        Denial::Size(_) => sometimes!("a request is refused with Denial::Size"),
+    }
     let (verb, name) = (action.verb.name(), format!("{}/{}", action.bucket, action.key));
     let (code, message) = match (denial, caller) {
         (Denial::Origin, _) => (

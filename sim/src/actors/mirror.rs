@@ -1,32 +1,55 @@
 //! The real mirror, from the buckets of [`super::undo`] to two others, killed at random. Both sides are in one cluster, and so meet
-//! all its faults. The oracle `mirror`: after healing they are equal. `oracles/versions.rs` checks each write on the way.
+//! all its faults. The oracle `mirror`: its lag is never too low, and after healing they are equal. `oracles/versions.rs` checks each write on the way.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use holdfast::{Client, Error, GetOptions, ImportedSetting, VersionInfo};
-use node_mirror::{Action, Change, Cluster, Kind, Mirror, Observer, Options, Pair, Store};
+use holdfast::{Client, Condition, Error, GetOptions, ImportedSetting, VersionInfo};
+use holdfast_core::head::Head;
+use holdfast_core::ids::{ObjectName, SYSTEM_BUCKET};
+use holdfast_core::system_table::SystemTable;
+use node::objects::{NewBody, Principal, RequestContext, StreamedPut, Trailer};
+use node_mirror::{Action, Change, Cluster, Counts, Kind, Mirror, Observer, Options, Pair, Store};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::undo::KEYS;
 use crate::client::SimClient;
 use crate::cluster_node::ADMIN_KEY;
-use crate::fired::fire;
+use crate::excuses::{Check, Deadline, Excuse};
+use crate::fired::{fire, fired};
+use crate::hooks::now;
 use crate::oracles::MIRRORED;
+use crate::troubles::{self, Span};
+use crate::world::World;
 
+/// A mirror pauses for up to 30 s after a failure, and notices a dead watch after 25 s.
+const PROMPT_WITHIN: Duration = Duration::from_secs(60);
 /// A killed mirror's late request is undone two minutes after its successor's start.
 pub(super) const EQUAL_WITHIN: Duration = Duration::from_secs(200);
+const LAG_POLL: Duration = Duration::from_millis(250);
+/// A watch polls an idle replica once a second.
+const HEARD_WITHIN: Duration = Duration::from_millis(1_500);
+/// The manual gives a mirror this long to notice an outage.
+const NOTICED_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct Mirrors {
     /// Kills the latest one. It is cancelled too if that ends with its process.
     latest: Mutex<Option<CancellationToken>>,
+    /// The largest lag in the latest report.
+    lag: Mutex<Duration>,
+    /// A mirror was killed or one of its steps has failed, so a request may still be on its way.
+    has_strays: Arc<AtomicBool>,
 }
 
-struct Traced;
+struct Traced {
+    has_strays: Arc<AtomicBool>,
+}
 
 impl Observer for Traced {
     fn on_change(&self, change: &Change<'_>) {
@@ -39,6 +62,7 @@ impl Observer for Traced {
 
     fn on_failure(&self, text: &str) {
         fire("mirror-step-failed", 1);
+        self.has_strays.store(true, Ordering::Relaxed);
         tracing::info!(text, "a step of the mirror has failed");
     }
 }
@@ -48,70 +72,170 @@ impl Mirrors {
         self.latest.lock().is_some()
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        self.latest.lock().as_ref().is_some_and(|latest| !latest.is_cancelled())
+    }
+
     pub(super) fn end(&self) {
         self.latest.lock().iter().for_each(CancellationToken::cancel);
     }
 
     /// Runs until it is killed.
     pub(super) async fn restart(&self, client: &SimClient) -> Result<(), String> {
+        self.has_strays.fetch_or(self.has_begun(), Ordering::Relaxed);
         self.end();
         let own = self.latest.lock().insert(CancellationToken::new()).clone();
         let _with_process = own.drop_guard_ref();
-        own.run_until_cancelled(follow(client)).await.map_or(Ok(()), Err)
+        own.run_until_cancelled(self.follow(client)).await.map_or(Ok(()), Err)
     }
 
-    /// The mirror that has lived through the faults must catch up by itself.
+    /// The mirror that has lived through the faults must catch up by itself, and say so.
     pub(super) async fn converge(&self, client: &SimClient, node: &str) -> Result<(), String> {
-        let (reader, end) = (client.only(node), Instant::now() + EQUAL_WITHIN);
-        let is_dead = self.latest.lock().as_ref().is_some_and(CancellationToken::is_cancelled);
+        let reader = client.only(node);
+        let began = now();
+        let is_dead = !self.is_running();
+        let deadline = || Deadline {
+            prompt: PROMPT_WITHIN,
+            late: EQUAL_WITHIN,
+            excuse: Excuse::LateMirrorRequest,
+            is_excused: is_dead || self.has_strays.load(Ordering::Relaxed),
+        };
         let equal = async {
-            while let Some(why) = difference(&reader).await.unwrap_or_else(|error| Some(error.to_string())) {
-                if Instant::now() > end {
-                    return Err(why);
+            loop {
+                let difference = difference(&reader).await.unwrap_or_else(|error| Some(error.to_string()));
+                let lag = *self.lag.lock();
+                let false_lag =
+                    || (!lag.is_zero()).then(|| format!("both sides are equal, and the lag is {lag:?}"));
+                match difference.or_else(false_lag) {
+                    None => break,
+                    Some(why) if now() > began + deadline().limit() => return Err(why),
+                    Some(_) => sleep(Duration::from_secs(1)).await,
                 }
-                sleep(Duration::from_secs(1)).await;
             }
+            deadline().on_met(began);
             fire("mirror-equal", 1);
             Ok(())
         };
         tokio::select! {
             biased;
-            why = follow(client), if is_dead => Err(why),
+            why = self.follow(client), if is_dead => Err(why),
             equal = equal => equal,
         }
     }
+
+    /// Answers why it has ended, which it must not.
+    async fn follow(&self, client: &SimClient) -> String {
+        let side = |client: Client| -> Box<dyn Store> {
+            client.set_token(ADMIN_KEY).expect("it is plain text");
+            Box::new(Cluster::new(client, false))
+        };
+        let options = Options {
+            buckets: buckets(),
+            max_deletes: Some(10_000),
+            allow_empty_source: true,
+            follows: true,
+            ..Options::default()
+        };
+        let observer = || Traced { has_strays: self.has_strays.clone() };
+        loop {
+            let sides = [side(client.streaming()), side(client.streaming())];
+            let with_horizon = with_horizon(client).await;
+            match Mirror::begin(sides, options.clone(), Box::new(observer())).await {
+                Err(error) if error.kind == Kind::Conflict => {
+                    return format!("the mirror does not begin: {}", error.message);
+                }
+                Err(error) => observer().on_failure(&error.message),
+                Ok(mirror) => {
+                    return tokio::select! {
+                        biased;
+                        Err(error) = mirror.follow() => format!("the mirror ends: {}", error.message),
+                        why = self.poll_lag(client, &mirror, &with_horizon) => why,
+                    };
+                }
+            }
+            sleep(Duration::from_millis(300)).await;
+        }
+    }
+
+    /// Ends with the first report whose lag leaves out a change that the target lacks.
+    async fn poll_lag(&self, client: &SimClient, mirror: &Mirror, with_horizon: &[String]) -> String {
+        let began = now();
+        loop {
+            let counts = mirror.counts();
+            *self.lag.lock() = counts.iter().map(|(_, counts)| counts.lag).max().unwrap_or_default();
+            for (bucket, Counts { lag, .. }) in counts {
+                let uncopied =
+                    |delay: Duration| client.oracles().uncopied(&bucket, now().saturating_sub(lag + delay));
+                let missing = uncopied(HEARD_WITHIN);
+                let holds = missing.is_none();
+                let knows_backlog = with_horizon.contains(&bucket) && !has_clock_faults();
+                let is_right = if lag >= now() - began && !knows_backlog {
+                    Excuse::UnknownBacklog.passes(Check { holds, is_excused: true })
+                } else {
+                    let has_outage = troubles::any_during(Span::last(lag + HEARD_WITHIN + NOTICED_WITHIN));
+                    let is_excused = has_outage && uncopied(HEARD_WITHIN + NOTICED_WITHIN).is_none();
+                    Excuse::UnnoticedOutage.passes(Check { holds, is_excused })
+                };
+                fire("lag-checked", 1);
+                if let Some(name) = missing.filter(|_| !is_right) {
+                    return format!(
+                        "the lag of {bucket} is {lag:?} at {:?}, and an older change of {name} is not copied",
+                        now()
+                    );
+                }
+            }
+            sleep(LAG_POLL).await;
+        }
+    }
+}
+
+/// The targets for which an earlier mirror has stored a time at which they had every change.
+async fn with_horizon(client: &SimClient) -> Vec<String> {
+    let reader = client.streaming();
+    reader.set_token(ADMIN_KEY).expect("it is plain text");
+    let mut targets = Vec::new();
+    for Pair { to, .. } in buckets() {
+        let key = SystemTable::MIRRORS.key(&format!("horizon/{to}"));
+        let Ok(row) = reader.get(SYSTEM_BUCKET, &key, GetOptions::default()).await else { continue };
+        if serde_json::from_slice::<serde_json::Value>(&row.body).is_ok_and(|row| row["unix_ms"].is_u64()) {
+            fire("mirror-with-horizon", 1);
+            targets.push(to);
+        }
+    }
+    targets
+}
+
+fn has_clock_faults() -> bool {
+    fired().keys().any(|kind| kind.starts_with("clock-"))
+}
+
+/// Cuts all clients off, and has a node write to the source meanwhile. The mirror's lag must show that it may have missed this.
+pub(super) fn write_during_outage(world: &mut World) {
+    let mut random = world.random("outage of the mirror");
+    let sound = world.sound_nodes();
+    let door = world.doors().into_iter().find(|door| door.0.name == sound[0]).expect("every node has one");
+    world.clients().iter().for_each(|client| world.isolate(client, &[]));
+    world.run_for(random.log_ms(1, 4_000));
+    world.call("c0", async move |_| {
+        let Ok((api, _)) = door.apis() else { return };
+        let put = StreamedPut::new(
+            ObjectName::new(KEYS[0].0, "late").expect("it is plain"),
+            Condition::Always,
+            Head::default(),
+        );
+        let write = async move {
+            let context = RequestContext::new(Principal::default());
+            api.put_body(&context, put, NewBody::Whole("late".into()), &Trailer::default).await.is_ok()
+        };
+        fire("written-past-the-mirror", door.run(Box::pin(write)).await.unwrap_or(false).into());
+    });
+    world.run_for(HEARD_WITHIN + NOTICED_WITHIN + random.log_ms(500, 8_000));
+    world.clients().iter().for_each(|client| world.rejoin(client));
 }
 
 fn buckets() -> Vec<Pair> {
     let names = BTreeSet::from(KEYS.map(|(bucket, _)| bucket));
     names.into_iter().map(|name| Pair { from: name.to_owned(), to: [name, MIRRORED].concat() }).collect()
-}
-
-/// Answers why it has ended, which it must not.
-async fn follow(client: &SimClient) -> String {
-    let side = |client: Client| -> Box<dyn Store> {
-        client.set_token(ADMIN_KEY).expect("it is plain text");
-        Box::new(Cluster::new(client, false))
-    };
-    let options = Options {
-        buckets: buckets(),
-        max_deletes: Some(10_000),
-        allow_empty_source: true,
-        follows: true,
-        ..Options::default()
-    };
-    loop {
-        let sides = [side(client.streaming()), side(client.streaming())];
-        let Err(error) = match Mirror::begin(sides, options.clone(), Box::new(Traced)).await {
-            Err(error) if error.kind != Kind::Conflict => {
-                Traced.on_failure(&error.message);
-                sleep(Duration::from_millis(300)).await;
-                continue;
-            }
-            mirror => async { mirror?.follow().await }.await,
-        };
-        return format!("the mirror ends: {}", error.message);
-    }
 }
 
 async fn difference(client: &Client) -> Result<Option<String>, Error> {

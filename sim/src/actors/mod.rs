@@ -18,7 +18,6 @@ mod version_model;
 mod watchers;
 mod webhooks;
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,20 +29,17 @@ use tokio::time::{Instant, sleep};
 
 use crate::audit::Audit;
 use crate::client::SimClient;
-use crate::disk::DiskFault;
 use crate::excuses::{Check, Excuse};
-use crate::faults::Fault;
-use crate::finale::LastAct;
 use crate::history::History;
 use crate::lone_store::LoneStore;
 use crate::plan::Plan;
-use crate::played;
 use crate::random::Random;
 use crate::released::Released;
 use crate::run::Failure;
 use crate::trace::Trace;
 use crate::workload::{PlannedOp, Verb};
 use crate::world::World;
+use crate::{availability, played, tally, troubles};
 use cold::Cold;
 use mirror::Mirrors;
 use multipart::Uploads;
@@ -59,11 +55,6 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
 
 /// Of the operations that are left then, one ends within this time.
 const ENDS_WITHIN: Duration = Duration::from_secs(150);
-
-thread_local! {
-    /// Scenarios have no plan, and may corrupt anything.
-    static MAY_BE_CORRUPT: Cell<bool> = const { Cell::new(true) };
-}
 
 /// All of one run.
 pub(crate) struct Actors {
@@ -87,7 +78,6 @@ pub(crate) struct Actors {
 
 impl Actors {
     pub(crate) fn new(plan: &Plan, world: &World, trace: &Trace) -> Arc<Self> {
-        MAY_BE_CORRUPT.set(may_corrupt(plan));
         let has_uploads = !plan.enforced && plan.ops.iter().any(|op| op.verb == Verb::Multipart);
         Arc::new(Self {
             cold: Cold::new(plan),
@@ -153,7 +143,10 @@ impl Actors {
     pub(crate) fn begin(self: &Arc<Self>, client: &SimClient, op: &PlannedOp, key: &str, random: Random) {
         let (this, client, op, key) = (self.clone(), client.clone(), op.clone(), key.to_owned());
         let running = (!matches!(op.verb, Verb::Watch | Verb::Mirror)).then(|| self.running.clone());
-        holdfast::tasks::spawn(async move {
+        // These last for the whole run, or judge their own errors.
+        let is_judged = !matches!(op.verb, Verb::Watch | Verb::Mirror | Verb::Api | Verb::Store);
+        let call = is_judged.then(|| client.call());
+        let operation = Box::pin(async move {
             let _running = running;
             let audit =
                 OptionFuture::from(this.audit.as_ref().filter(|_| op.verb == Verb::Api).map(|it| it.lock()))
@@ -201,6 +194,12 @@ impl Actors {
                 this.violation.lock().get_or_insert(Failure::of_oracle(oracle, sentence));
             }
         });
+        holdfast::tasks::spawn(async move {
+            match call {
+                Some(call) => call.around(operation).await,
+                None => operation.await,
+            }
+        });
     }
 
     /// Starts the receiver of webhooks, if this new process of a client is to run it.
@@ -227,6 +226,18 @@ impl Actors {
         });
         world.drive_until(world.now() + webhooks::delivered_within(), || job.is_done());
         world.wait(job).map_err(|sentence| Failure::of_oracle("events", sentence))
+    }
+
+    /// Once every event is delivered: the next one must not wait for a poll or a takeover.
+    pub(crate) fn check_next_event(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
+        if self.webhooks.is_none() || !world.must_serve() {
+            return Ok(());
+        }
+        let this = self.clone();
+        let checked = world.call("c0", async move |client| {
+            this.webhooks.as_ref().expect("it has them").check_prompt(&client).await
+        });
+        checked.map_err(|sentence| Failure::of_oracle("events", sentence))
     }
 
     /// Waits for all operations but watches, and then compares the exact models as a whole.
@@ -272,12 +283,18 @@ impl Actors {
         })
     }
 
-    /// While a minority is down for good, events are sent and watches converge. `node` is up.
-    pub(crate) fn check_progress(self: &Arc<Self>, world: &mut World, node: &str) -> Result<(), Failure> {
-        if world.sound_nodes() != world.nodes() {
+    /// While a minority is down for good, events are sent and watches converge. The nodes of `core` are up.
+    pub(crate) fn check_progress(
+        self: &Arc<Self>,
+        world: &mut World,
+        core: &[String],
+    ) -> Result<(), Failure> {
+        if !core.iter().all(|node| world.sound_nodes().contains(node)) {
+            Excuse::LostMajority.skips_check();
             return Ok(());
         }
-        let (this, node) = (self.clone(), node.to_owned());
+        let this = self.clone();
+        let node = core[0].clone();
         world.call("c0", async move |client| {
             if let Some(webhooks) = &this.webhooks {
                 webhooks
@@ -297,9 +314,10 @@ impl Actors {
     pub(crate) fn check_watchers(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
         let (this, must_serve, nodes) = (self.clone(), world.must_serve(), world.sound_nodes());
         let checked = match must_serve && self.watchers.has_any() {
-            true => {
-                world.call("c0", async move |client| this.watchers.converge(&client.only(&nodes[0])).await)
-            }
+            true => world.call("c0", async move |client| {
+                this.watchers.converge(&client.only(&nodes[0])).await?;
+                this.watchers.check_prompt(&client, &nodes[0]).await
+            }),
             false => Ok(()),
         };
         self.watchers.end();
@@ -308,14 +326,28 @@ impl Actors {
     }
 
     fn check_mirror(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
-        let (this, nodes, mut checked) = (self.clone(), world.sound_nodes(), Ok(()));
-        if world.must_serve() && self.mirrors.has_begun() {
-            let job = world.spawn("c0", async move |client| this.mirrors.converge(&client, &nodes[0]).await);
-            world.drive_until(world.now() + mirror::EQUAL_WITHIN, || job.is_done());
-            checked = world.wait(job);
+        let mut checked = Ok(());
+        if self.mirrors.has_begun() && world.must_serve() {
+            checked = self.converge_mirror(world);
+            if checked.is_ok()
+                && self.mirrors.is_running()
+                && played::plays("healing: an outage of the mirror".to_owned())
+            {
+                mirror::write_during_outage(world);
+                checked = self.converge_mirror(world);
+            }
         }
         self.mirrors.end();
+        self.violation().map_or(Ok(()), Err)?;
         checked.map_err(|sentence| Failure::of_oracle("mirror", sentence))
+    }
+
+    fn converge_mirror(self: &Arc<Self>, world: &mut World) -> Result<(), String> {
+        let this = self.clone();
+        let nodes = world.sound_nodes();
+        let job = world.spawn("c0", async move |client| this.mirrors.converge(&client, &nodes[0]).await);
+        world.drive_until(world.now() + mirror::EQUAL_WITHIN, || job.is_done());
+        world.wait(job)
     }
 
     /// Once the replicas agree.
@@ -357,23 +389,19 @@ async fn patiently<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F
     }
 }
 
-fn may_corrupt(plan: &Plan) -> bool {
-    matches!(plan.last_act, Some(LastAct::DamagedRecords | LastAct::Compaction | LastAct::LargeObjects))
-        || plan.faults.iter().any(|planned| match planned.fault {
-            Fault::Disk { fault, .. } => fault.destroys() || fault == DiskFault::ReadError,
-            _ => false,
-        })
-}
-
-/// Panics on an error that no fault of the plan explains.
+/// Panics on an error that no fault explains. The oracle `available` judges those of outages later.
 pub(crate) fn check_error(error: &Error) {
+    tally::on_refusal("Code", error.code());
+    availability::on_error(error);
     check_code(error.code().name(), error);
 }
 
-/// The same, by the code's name.
+/// Panics on a code that no fault explains.
 pub(crate) fn check_code(code: &str, what: impl std::fmt::Display) {
-    let is_intact = Check { holds: code != "integrity", is_excused: MAY_BE_CORRUPT.get() };
-    let is_explained = code != "internal" && Excuse::CorruptData.passes(is_intact);
+    // Scenarios record no troubles, and may corrupt anything.
+    let is_excused = !troubles::is_recording() || availability::may_be_corrupt();
+    let is_explained =
+        code != "internal" && Excuse::CorruptData.passes(Check { holds: code != "integrity", is_excused });
     assert!(is_explained, "no fault explains the error {code}: {what}");
 }
 

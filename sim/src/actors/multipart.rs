@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{may_pass, patiently};
 use crate::client::SimClient;
+use crate::excuses::{Check, Excuse};
 use crate::faults::Fault;
 use crate::fired::fire;
 use crate::plan::Plan;
@@ -88,7 +89,7 @@ impl Uploads {
         let path = &format!("/{BUCKET}/{key}?uploadId={id}");
         let send = |method, path: String, body, random| async move {
             let answer = self.send(client, random, method, &path, body).await?;
-            (answer.outcome != GONE || began.elapsed() < self.stays_for).then_some(answer)
+            (!self.excuses(answer.outcome != GONE, began)).then_some(answer)
         };
         // A node takes several small parts only where its limits are drawn.
         let count = 1 + random.index(4);
@@ -122,7 +123,7 @@ impl Uploads {
                 "part {number} of {key} got {}, and is not in a listing, which got {}",
                 stored.outcome, listed.outcome
             );
-            return (began.elapsed() < self.stays_for).then_some(Err(wrong));
+            return (!self.excuses(false, began)).then_some(Err(wrong));
         }
         let abort = if random.one_in(3) { "DELETE" } else { "GET" };
         let [first, second, aborted] = loop {
@@ -166,11 +167,15 @@ impl Uploads {
         let wrong = format!(
             "the completions of {key} got {first} and {second}, a {abort} got {aborted}, and the object is {found:?}"
         );
-        (is_right || found == Some("wrong") || began.elapsed() < self.stays_for).then_some(if is_right {
-            Ok(())
-        } else {
-            Err(wrong)
-        })
+        if found != Some("wrong") && self.excuses(is_right, began) {
+            return None;
+        }
+        Some(if is_right { Ok(()) } else { Err(wrong) })
+    }
+
+    /// Whether a check has failed, and the upload that began at `began` may have expired.
+    fn excuses(&self, holds: bool, began: Instant) -> bool {
+        Excuse::ExpiredUpload.passes(Check { holds, is_excused: began.elapsed() >= self.stays_for }) && !holds
     }
 
     /// Retries on the next node, as an SDK behind a load balancer does. A second write of the object would fail its condition.

@@ -2,12 +2,7 @@
 
 use std::time::Duration;
 
-/// From a call's start to its answer. A call without an answer ends at [`Duration::MAX`].
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Span {
-    pub(super) began: Duration,
-    pub(super) ended: Duration,
-}
+use crate::troubles::Span;
 
 /// Its values are named by their index.
 #[derive(Debug)]

@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::{check_error, patiently};
 use crate::client::SimClient;
 use crate::cluster_node::ADMIN_KEY;
+use crate::excuses::{Check, Excuse};
 use crate::fired::fire;
 use crate::hooks::now;
 use crate::random::Random;
@@ -82,10 +83,12 @@ impl Site {
             let Some(answer) = answer.filter(|answer| !answer.status().is_server_error()) else { continue };
             let (status, body) = (answer.status(), String::from_utf8_lossy(answer.body()));
             let may_be_pruned = self.swaps.lock().iter().filter(|until| **until >= began).count() >= KEEP;
+            let is_found =
+                Excuse::PrunedRelease.passes(Check { holds: status != 404, is_excused: may_be_pruned });
             match status.as_u16() {
                 200 if !path.contains('.') => paths.extend(body.split(' ').map(str::to_owned)),
                 200 if body == path => fire("site-asset-loaded", 1),
-                404 if may_be_pruned => {}
+                404 if is_found => {}
                 _ => return Err(format!("/{path} is answered with {status}: {body}")),
             }
             sleep(random.log_ms(1, CURRENT_CACHED_MS)).await;

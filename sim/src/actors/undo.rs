@@ -12,15 +12,16 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::patiently;
-use super::settings::Span;
 use super::version_model::{Fate, Put, RETENTION, Stack, VERSIONS, Wrong};
 use crate::client::SimClient;
 use crate::cluster_node::ADMIN_KEY;
+use crate::excuses::{Check, Excuse};
 use crate::faults::Fault;
 use crate::fired::fire;
 use crate::hooks::{self, now};
 use crate::plan::Plan;
 use crate::random::Random;
+use crate::troubles::Span;
 use crate::workload::Verb;
 
 const LOCKED: &str = "undo";
@@ -41,7 +42,6 @@ pub(super) struct Undo {
     stacks: Mutex<BTreeMap<Name, Stack>>,
     /// Each partition has a majority of right clocks.
     trusts_clocks: bool,
-    has_damage: bool,
 }
 
 impl Undo {
@@ -51,11 +51,8 @@ impl Undo {
         let is_possible = !plan.enforced
             && plan.released.is_none()
             && !faults().any(|fault| matches!(fault, Fault::Restore));
-        (is_possible && plan.ops.iter().any(|op| op.verb == Verb::Undo)).then(|| Self {
-            stacks: Mutex::default(),
-            trusts_clocks: trusts_clocks(plan),
-            has_damage: faults().any(Fault::destroys),
-        })
+        (is_possible && plan.ops.iter().any(|op| op.verb == Verb::Undo))
+            .then(|| Self { stacks: Mutex::default(), trusts_clocks: trusts_clocks(plan) })
     }
 
     pub(super) async fn prepare(client: &Client) -> Result<(), Error> {
@@ -235,8 +232,9 @@ impl Undo {
             _ => Duration::MAX,
         };
         if let Ok(listed) = &listed {
-            let (call, fate) =
-                (Span { began, ended: now() }, Fate { stays_for, may_be_null: bucket == FLIPPED });
+            let call = Span::since(began);
+            let age = if key == "short" { AGE } else { Duration::MAX };
+            let fate = Fate { age, stays_for, may_be_null: bucket == FLIPPED };
             self.stack(name, |stack| stack.check(listed, call, fate))
                 .map_err(|(oracle, why)| (oracle, format!("{bucket}/{key}: {why}")))?;
         }
@@ -253,9 +251,6 @@ impl Undo {
         match client.get_version(bucket, key, id, GetOptions::default()).await {
             Ok(object) if object.info.hash != version.info.hash && id != "null" => {
                 Err((VERSIONS, format!("{bucket}/{key} reads another body as {id}")))
-            }
-            Err(error) if *error.code() == Code::Integrity && !self.has_damage => {
-                Err((VERSIONS, format!("{bucket}/{key}: {error}")))
             }
             read => Ok(read.inspect_err(super::check_error).map(drop)),
         }
@@ -286,7 +281,9 @@ impl Undo {
             let under: Vec<_> = client.versions_under(bucket, key).try_collect().await.unwrap_or_default();
             // A change that ended after its save leaves a copy of the current version, until the key's next change.
             let most = under.len() + under.iter().filter(|version| version.current).count();
-            if !(under.len()..=most).contains(&((usage.objects + usage.versions) as usize)) {
+            let counted = (usage.objects + usage.versions) as usize;
+            let is_excused = most > under.len() && (under.len()..=most).contains(&counted);
+            if !Excuse::SpareCopy.passes(Check { holds: counted == under.len(), is_excused }) {
                 return unclean(
                     VERSIONS,
                     format!("{} versions are listed, and {usage:?} counted", under.len()),

@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 
 use super::links::{self, Links, Session};
 use super::owners::{self, Owners};
-use super::settings::{Setting, Span};
+use super::settings::Setting;
 use super::{list, patiently};
 use crate::client::SimClient;
 use crate::excuses::{Check, Excuse};
@@ -30,6 +30,7 @@ use crate::fired::fire;
 use crate::hooks;
 use crate::random::Random;
 use crate::run::Failure;
+use crate::troubles::Span;
 
 /// In flight on one node. So few that some wait, and that a leak shows.
 pub(crate) const USER_REQUESTS: u32 = 4;
@@ -342,7 +343,9 @@ impl Users {
             user.use_endpoints_only();
             user.set_token(&token(number % 2, secret)).expect("it is plain text");
             let stored = patiently(|| list(user, BUCKET, &folder, "")).await.map_err(failed)?;
-            if stored.len() > QUOTA_OBJECTS + QUOTA_OBJECTS / 4 + self.0.lock().puts.1 {
+            let stored_max = QUOTA_OBJECTS + QUOTA_OBJECTS / 4 + self.0.lock().puts.1;
+            let fits = Check { holds: stored.len() <= QUOTA_OBJECTS, is_excused: stored.len() <= stored_max };
+            if !Excuse::QuotaOvershoot.passes(fits) {
                 return Err(format!(
                     "{folder} holds {} objects under a quota of {QUOTA_OBJECTS}",
                     stored.len()

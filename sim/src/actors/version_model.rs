@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use holdfast::VersionInfo;
 
-use super::settings::Span;
 use crate::excuses::{Check, Excuse};
+use crate::troubles::Span;
 
 /// An oracle's name, and what it has found.
 pub(super) type Wrong = (&'static str, String);
@@ -45,7 +45,9 @@ struct Seen {
 /// What may remove a key's versions besides a purge.
 #[derive(Clone, Copy)]
 pub(super) struct Fate {
-    /// No version expires before this age.
+    /// The age at which versions expire.
+    pub(super) age: Duration,
+    /// No version expires before this age, whatever the clocks. `stays_for <= age`.
     pub(super) stays_for: Duration,
     /// A put may have replaced the null version.
     pub(super) may_be_null: bool,
@@ -115,12 +117,16 @@ impl Stack {
                 .filter(|(_, seen)| seen.hash == Some(*hash))
                 .map(|(id, _)| Some(id.as_str()))
                 .chain([None]);
-            let may_be_gone = fate.may_be_null
-                || ids.any(|id| may_be_purged(id, hash))
-                || call.ended - put.span.began >= fate.stays_for;
+            let age = call.ended - put.span.began;
+            let holds = count > 0 || age >= fate.age || ids.any(|id| may_be_purged(id, hash));
+            let is_kept = match fate.may_be_null {
+                true => Excuse::NullVersion.passes(Check { holds, is_excused: true }),
+                false => Excuse::ClockSkew
+                    .passes(Check { holds, is_excused: (fate.stays_for..fate.age).contains(&age) }),
+            };
             let repeats = self.repeats_of(hash).count();
             let is_once = Check { holds: count <= 1, is_excused: repeats > 0 && count <= 1 + repeats };
-            if count == 0 && !may_be_gone || !Excuse::RepeatedBody.passes(is_once) {
+            if !is_kept || !Excuse::RepeatedBody.passes(is_once) {
                 return Err((
                     oracle,
                     format!("a put that was acknowledged at {:?} is listed {count} times", put.span.ended),

@@ -5,19 +5,27 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use holdfast::{Client, Entry, WatchOptions};
+use holdfast::{Client, Condition, Entry, WatchOptions};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::{cold, list, may_pass};
 use crate::client::{BUCKET, SimClient};
+use crate::excuses::{Deadline, Excuse};
 use crate::fired::fire;
+use crate::hooks::now;
+use crate::played;
 use crate::random::Random;
-use crate::workload::some_prefix;
+use crate::troubles::{self, Span};
+use crate::workload::{key_name, some_prefix};
 
+/// Shorter than a heartbeat or a round of anti-entropy. The slowest watcher pauses for 2 s.
+const PROMPT_WITHIN: Duration = Duration::from_secs(8);
 /// A dead stream is noticed after 25 s, and the last hint may come from anti-entropy.
 const CONVERGES_WITHIN: Duration = Duration::from_secs(100);
+/// Every dead stream has been replaced this long after the last fault.
+const REOPENED_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct Watchers {
@@ -80,7 +88,15 @@ impl Watchers {
     }
 
     pub(super) async fn converge(&self, client: &Client) -> Result<(), String> {
-        let (end, views) = (Instant::now() + CONVERGES_WITHIN, self.views.lock().clone());
+        let began = now();
+        let is_excused = troubles::any_during(Span::last(REOPENED_WITHIN));
+        let deadline = Deadline {
+            prompt: PROMPT_WITHIN,
+            late: CONVERGES_WITHIN,
+            excuse: Excuse::SilentStream,
+            is_excused,
+        };
+        let views = self.views.lock().clone();
         for view in views {
             while let Some(view) = view.upgrade() {
                 let listed =
@@ -88,9 +104,10 @@ impl Watchers {
                 let shown = view.entries.lock().clone();
                 if listed.is_some() && shown == listed {
                     fire("watch-converged", 1);
+                    deadline.on_met(began);
                     break;
                 }
-                if Instant::now() > end {
+                if now() > began + deadline.limit() {
                     return Err(format!("{:?} shows {shown:?}, and the store has {listed:?}", view.options));
                 }
                 drop(view);
@@ -98,6 +115,15 @@ impl Watchers {
             }
         }
         Ok(())
+    }
+
+    /// On a healed cluster, a new write must show without the help of any periodic work.
+    pub(super) async fn check_prompt(&self, client: &SimClient, node: &str) -> Result<(), String> {
+        sleep(REOPENED_WITHIN + Duration::from_secs(1)).await;
+        if played::plays("healing: a write for the watchers".to_owned()) {
+            drop(client.put(&key_name(0), Condition::Always, 0).await);
+        }
+        self.converge(&client.only(node)).await
     }
 
     pub(super) fn end(&self) {

@@ -5,16 +5,20 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
-use holdfast::{Client, DeliveryState, Error, Hook, HookFilter};
+use holdfast::{Client, Condition, DeliveryState, Error, Hook, HookFilter};
 use holdfast_core::term::Ballot;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::patiently;
 use crate::client::{BUCKET, SimClient};
 use crate::cluster_node::ADMIN_KEY;
+use crate::excuses::{Deadline, Excuse};
 use crate::fired::fire;
+use crate::hooks::now;
 use crate::oracles::Oracles;
+use crate::played;
 use crate::receiver::{Receiver, URL};
+use crate::workload::key_name;
 
 /// It gives up after a second, and an operator replays what has failed.
 const IMPATIENT: &str = "impatient";
@@ -30,12 +34,14 @@ const HOOKS: [(&str, &str, Option<&str>); 7] = [
     ("films", "films", None),
     ("audit", crate::audit::BUCKETS[0], None),
 ];
+/// Shorter than the 5 s after which another replica takes an event over.
+const PROMPT_WITHIN: Duration = Duration::from_secs(4);
 /// Retries have backed off, and a replica may wait for anti-entropy.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(250);
 
 /// The backoff has doubled for as long as the receiver failed.
 pub(super) fn delivered_within() -> Duration {
-    DELIVERED_WITHIN + 2 * crate::hooks::now()
+    DELIVERED_WITHIN + 2 * now()
 }
 
 #[derive(Default)]
@@ -74,15 +80,19 @@ impl Webhooks {
         must_serve: bool,
     ) -> Result<(), String> {
         client.set_token(ADMIN_KEY).expect("it is plain text");
-        let end = Instant::now() + delivered_within();
+        let began = now();
+        let deadline = backoff(delivered_within());
         loop {
             let left = self
                 .compare(oracles, true)?
                 .or_else(|| Some(format!("{} keeps an event", oracles.key_with_events()?)));
             match left.filter(|_| must_serve) {
-                None => return Ok(()),
-                Some(left) if Instant::now() > end => return Err(left),
-                Some(_) => drop(client.delete_hook(DEAD).await),
+                None => {
+                    deadline.on_met(began);
+                    return Ok(());
+                }
+                Some(left) if now() > began + deadline.limit() => return Err(left),
+                Some(_) => discard_dead(client).await?,
             }
             let failed: Result<Vec<_>, _> =
                 client.deliveries(IMPATIENT, DeliveryState::Failed).map_ok(|it| it.id).try_collect().await;
@@ -97,12 +107,31 @@ impl Webhooks {
     /// With a minority down: each write so far is sent, whether or not the receiver takes it.
     pub(super) async fn check_progress(&self, oracles: &Oracles) -> Result<(), String> {
         self.heal();
-        let end = Instant::now() + DELIVERED_WITHIN;
+        let began = now();
+        let deadline = backoff(DELIVERED_WITHIN);
         while let Some(left) = self.compare(oracles, false)? {
-            if Instant::now() > end {
+            if now() > began + deadline.limit() {
                 return Err(format!("while a minority is down, {left}"));
             }
             sleep(Duration::from_secs(1)).await;
+        }
+        deadline.on_met(began);
+        Ok(())
+    }
+
+    /// Once all queues are empty and the receiver is healthy, a new write's event arrives at once.
+    pub(super) async fn check_prompt(&self, client: &SimClient) -> Result<(), String> {
+        if !played::plays("healing: a write for the hooks".to_owned())
+            || client.put(&key_name(0), Condition::Always, 0).await.is_err()
+        {
+            return Ok(());
+        }
+        let began = now();
+        while let Some(left) = self.compare(client.oracles(), true)? {
+            if now() > began + PROMPT_WITHIN {
+                return Err(format!("after {PROMPT_WITHIN:?} on a healthy cluster, {left}"));
+            }
+            sleep(Duration::from_millis(200)).await;
         }
         Ok(())
     }
@@ -145,4 +174,27 @@ impl Webhooks {
             .find(|(_, it)| *it < Some(must_be_taken))
             .map(|(write, _)| format!("a write is never delivered: {write}")))
     }
+}
+
+/// The deadline for the events of writes that met faults, or a receiver that failed.
+fn backoff(late: Duration) -> Deadline {
+    Deadline { prompt: PROMPT_WITHIN, late, excuse: Excuse::Backoff, is_excused: true }
+}
+
+/// An operator discards the failed deliveries of the hook that nobody receives, and deletes it.
+async fn discard_dead(client: &Client) -> Result<(), String> {
+    let failed = async || {
+        client.deliveries(DEAD, DeliveryState::Failed).map_ok(|it| it.id).try_collect::<Vec<_>>().await
+    };
+    let ids = failed().await.unwrap_or_default();
+    if !ids.is_empty()
+        && let Ok(count) = client.discard_deliveries(DEAD, &ids).await
+    {
+        fire("event-discarded", count);
+        if count > ids.len() as u64 {
+            return Err(format!("{count} of {} deliveries are said to be discarded", ids.len()));
+        }
+    }
+    drop(client.delete_hook(DEAD).await);
+    Ok(())
 }

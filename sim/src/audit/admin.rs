@@ -80,13 +80,16 @@ pub(super) async fn prepare(turn: &mut Turn<'_>) -> Checked {
             verbs,
             more,
             is_revoked: false,
-            is_backup,
+            role: if is_backup { "backup" } else { "data" },
             end_hour,
         });
     }
     for bucket in BUCKETS {
         (turn.name.0, turn.call) = (bucket, "configure");
         configure(turn).await?;
+    }
+    for role in ["data", "monitor", "backup"] {
+        super::commands::add_key(turn, role).await?;
     }
     Ok(())
 }

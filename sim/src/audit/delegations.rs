@@ -221,7 +221,7 @@ impl Stored {
             Self::Loan(at) => {
                 let recipient =
                     (0..USERS.len()).map(Role::User).find(|role| model.loans[at].is_for(model, *role));
-                Who { role: recipient.unwrap_or(Role::User(1)), through: Some(at), origin: None }
+                Who { role: recipient.unwrap_or(Role::User(1)), through: Some(at), ..Who::ADMIN }
             }
         }
     }

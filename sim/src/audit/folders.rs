@@ -92,7 +92,8 @@ pub(super) async fn rename_folder(turn: &mut Turn<'_>) -> Checked {
     // Mostly a rename that can succeed.
     for _ in 0..=turn.random.below(8) {
         turn.choose_caller();
-        rename.who = if rename.who.through.is_some() { rename.who } else { turn.who };
+        rename.who =
+            if rename.who.through.is_some() || turn.named_caller.is_some() { rename.who } else { turn.who };
         rename.to = Name(file.0, turn.random.pick(&TARGETS));
         if rename.check_files(&turn.audit.model).is_ok() {
             break;

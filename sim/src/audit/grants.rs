@@ -214,10 +214,16 @@ fn some_loan(turn: &mut Turn<'_>, fits: impl Fn(&Loan) -> bool) -> Option<usize>
 
 pub(super) async fn accept(turn: &mut Turn<'_>) -> Checked {
     let Some(at) = some_loan(turn, |loan| !loan.link.token.is_empty()) else { return Ok(()) };
-    let (user, model) = (turn.random.pick(&[0, 1, 1, 2]), &turn.audit.model);
-    turn.who.role = Role::User(user);
-    let (loan, who) = (&model.loans[at], turn.who);
+    let drawn = Role::User(turn.random.pick(&[0, 1, 1, 2]));
+    if turn.named_caller.is_none() || turn.call != "accept" {
+        turn.who.role = drawn;
+    }
+    let model = &turn.audit.model;
+    let loan = &model.loans[at];
+    let who = turn.who;
+    let user = if let Role::User(user) = who.role { user } else { 0 };
     let is_open = loan.to.is_none()
+        && who.role == Role::User(user)
         && loan.issuer == USERS[user].0
         && loan.link.maker != who.role
         && loan.stands(model);
@@ -310,6 +316,7 @@ pub(super) fn use_grant<'a>(turn: &'a mut Turn<'_>) -> BoxFuture<'a, Checked> {
     let (model, random, loan) = (&turn.audit.model, &mut turn.random, &turn.audit.model.loans[at]);
     let recipient = (0..USERS.len()).find(|user| loan.is_for(model, Role::User(*user)) && !random.one_in(6));
     turn.call = "use_grant";
+    turn.who.is_in_session = false;
     (turn.who.role, turn.who.through) =
         (Role::User(recipient.unwrap_or(random.index(USERS.len()))), Some(at));
     turn.name = loan.path.some_key(random);
@@ -330,8 +337,8 @@ pub(super) fn use_grant<'a>(turn: &'a mut Turn<'_>) -> BoxFuture<'a, Checked> {
 /// Two hours after its end, nothing of a grant's three registers is left. The lists show that nothing else has gone.
 pub(super) async fn sweep(turn: &mut Turn<'_>) -> Checked {
     let model = &turn.audit.model;
-    let most =
-        model.moved_loans + 3 * model.loans.iter().filter(|loan| loan.link.end_hour + 2 > model.hour).count();
+    let kept = model.loans.iter().filter(|loan| loan.link.end_hour + 2 > model.hour).count();
+    let most = model.moved_loans + 3 * (kept + model.foreign_loans);
     turn.who = Who::ADMIN;
     let real = ask!(turn, Step, [], |s| s.api.shares().sweep_grants().await);
     turn.expect("sweep", Ok(most), real.map(|kept| kept.max(most)))

@@ -25,6 +25,7 @@ pub(super) fn delegate(
     for verb in verbs {
         has_owner |= rights.to(verb)?.only.is_some() || ["create", "replace", "delete"].contains(verb);
     }
+    Refusal::Denied.unless(rights.link().is_none())?;
     let through = verbs.iter().find_map(|verb| rights.to(verb).ok()?.through);
     Refusal::Denied.unless(through.is_none() || !["share", "grant"].contains(&verbs[0]))?;
     let rules = model
@@ -33,7 +34,8 @@ pub(super) fn delegate(
         .iter()
         .filter_map(|rule| Some((rule.audience.clone(), rights.covered_by(&rule.audience)?)));
     let key_end_hour = if let Role::Key(at) = maker { model.keys[at].end_hour } else { None };
-    let hours = if through.is_some() { 1 } else { lasts.0 };
+    let ends_with_session = turn.who.is_in_session && matches!(maker, Role::Key(_));
+    let hours = if through.is_some() || ends_with_session { 1 } else { lasts.0 };
     Ok(Link {
         token: String::new(),
         name: turn.name,
@@ -173,11 +175,7 @@ pub(super) async fn list_shares(turn: &mut Turn<'_>) -> Checked {
     let own = live
         .filter(|link| of_all || [Role::Admin, link.maker].contains(&who.role))
         .filter_map(|link| link.share_id.clone());
-    let allowed = Refusal::Denied.unless(
-        who.role != Role::Anonymous
-            && !model.rights(who, turn.name).is_backup()
-            && model.rights(who, turn.name).admitted().is_ok(),
-    );
+    let allowed = Refusal::Denied.unless(model.rights(who, turn.name).can_own_links());
     let allowed = if of_all { model.rights(who, Name(bucket, prefix)).to_all("grant") } else { allowed };
     let expected = allowed.map(|()| BTreeSet::from_iter(own));
     let real = ask!(turn, Read, [], |s| {
@@ -205,8 +203,7 @@ pub(super) async fn revoke_share(turn: &mut Turn<'_>) -> Checked {
     };
     let (rights, link) = (model.rights(who, model.links[at].name), &model.links[at]);
     let may = link.maker == who.role || link.end_hour == 0 || rights.to_all("grant").is_ok();
-    let expected = Refusal::Denied
-        .unless(may && rights.admitted().is_ok() && who.role != Role::Anonymous && !rights.is_backup());
+    let expected = Refusal::Denied.unless(may && rights.can_own_links());
     let bucket = link.name.0;
     let restores =
         who.role == Role::Admin && link.end_hour > model.hour && turn.random.fork("restore").one_in(2);

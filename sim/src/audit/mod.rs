@@ -18,6 +18,8 @@ macro_rules! ask {
 }
 
 mod admin;
+mod callers;
+mod commands;
 mod delegations;
 mod folders;
 mod grants;
@@ -25,6 +27,7 @@ mod links;
 mod listings;
 mod model;
 mod reads;
+mod refusals;
 mod rights;
 mod sessions;
 mod settings;
@@ -39,13 +42,14 @@ mod writes;
 
 use futures_util::future::BoxFuture;
 
+pub use self::callers::{Caller, pairs};
 use self::model::Model;
 use self::turn::Turn;
 use self::watches::Watch;
 use crate::cluster_node::Door;
 use crate::plan::Plan;
 use crate::random::Random;
-use crate::workload::PlannedOp;
+use crate::workload::{PlannedOp, Verb};
 
 pub(crate) const BUCKETS: [&str; 2] = ["audit", "audit2"];
 /// One user's name begins the other's, and one key another.
@@ -58,12 +62,14 @@ type Generator = for<'a, 'b> fn(&'a mut Turn<'b>) -> BoxFuture<'a, Checked>;
 
 macro_rules! calls {
     ($($module:ident::$name:ident $weight:literal,)*) => {
-        /// Each generator with its name in plans, and its weight.
-        const CALLS: &[(&str, usize, Generator)] = &[$((stringify!($name), $weight, |turn| Box::pin($module::$name(turn)))),*];
+        &[$((stringify!($name), $weight, |turn| Box::pin($module::$name(turn)))),*]
     };
 }
 
-calls! {
+/// Each generator with its name in plans, and its weight.
+type Calls = &'static [(&'static str, usize, Generator)];
+
+const CALLS: Calls = calls! {
     writes::put 16, writes::delete 8, writes::copy 3, writes::rename 3, writes::edit_head 3, writes::check_put 1, writes::outcome 1,
     uploads::put_large 1, uploads::multipart 2,
     reads::get 6, reads::get_version 3, reads::usage 2,
@@ -74,11 +80,24 @@ calls! {
     grants::grant 5, grants::accept 2, grants::list_grants 2, grants::revoke_grant 1, grants::use_grant 10,
     grants::set_role 2, folders::delete_folder 2, folders::rename_folder 6,
     admin::configure 4, admin::revoke_key 1, admin::next_hour 2,
-}
+};
+
+/// Operators' commands and rare refusals. Plans go through them in turn, with each kind of caller.
+const RARE_CALLS: Calls = calls! {
+    commands::create_key 0, commands::remove_key 0, commands::replace_issuer 0, commands::create_bucket 0, commands::delete_bucket 0,
+    commands::manage_hook 0, commands::abort_upload 0, commands::back_up 0, commands::operate 0, commands::monitor 0, commands::explain 0,
+    sessions::assume 0, refusals::provoke 0,
+};
 
 /// The names of all calls, with their weights.
 pub(crate) fn calls() -> impl Iterator<Item = (&'static str, usize)> {
-    CALLS.iter().map(|(name, weight, _)| (*name, *weight))
+    CALLS.iter().chain(RARE_CALLS).map(|(name, weight, _)| (*name, *weight))
+}
+
+/// Whether the model knows the operation's answer only if no attempt fails.
+pub(crate) fn needs_calm(op: &PlannedOp) -> bool {
+    op.caller.is_some()
+        || op.verb == Verb::Api && RARE_CALLS.iter().any(|(name, ..)| op.call.as_deref() == Some(name))
 }
 
 /// The caller of one run.
@@ -108,18 +127,20 @@ impl Audit {
 
     /// One call, and a look at all that it has changed. Answers its key and what it was.
     pub(crate) async fn step(&mut self, op: &PlannedOp, random: Random) -> (String, String, Checked) {
-        let (name, _, generator) =
-            CALLS.iter().find(|(name, ..)| op.call.as_deref() == Some(name)).expect("the plan was checked");
+        let (name, _, generator) = CALLS
+            .iter()
+            .chain(RARE_CALLS)
+            .find(|(name, ..)| op.call.as_deref() == Some(name))
+            .expect("the plan was checked");
         let mut turn = Turn::new(self, op.key, random);
         turn.call = name;
         turn.choose_caller();
         let checked = async {
-            generator(&mut turn).await?;
-            turn.who = rights::Who::ADMIN;
-            admin::expire(&mut turn).await?;
-            for name in std::mem::take(&mut turn.audit.model.touched) {
-                reads::verify(&mut turn, name, false).await?;
+            match op.caller {
+                Some(caller) => callers::call_as(&mut turn, caller, *generator).await?,
+                None => generator(&mut turn).await?,
             }
+            verify_touched(&mut turn).await?;
             if turn.random.one_in(3) { watches::converge(turn.audit).await } else { Ok(()) }
         };
         let checked = checked.await;
@@ -139,4 +160,14 @@ impl Audit {
         }
         Ok(())
     }
+}
+
+/// Compares each key that the turn may have changed so far, after its expiry.
+async fn verify_touched(turn: &mut Turn<'_>) -> Checked {
+    turn.who = rights::Who::ADMIN;
+    admin::expire(turn).await?;
+    for name in std::mem::take(&mut turn.audit.model.touched) {
+        reads::verify(turn, name, false).await?;
+    }
+    Ok(())
 }

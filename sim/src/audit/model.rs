@@ -58,6 +58,8 @@ pub(super) struct Model {
     pub(super) loans: Vec<Loan>,
     /// How often a rename has given a loan another pointer.
     pub(super) moved_loans: usize,
+    /// The grants in buckets that the model does not follow.
+    pub(super) foreign_loans: usize,
     pub(super) sessions: Vec<super::sessions::Kept>,
     /// The keys that the step may have changed.
     pub(super) touched: BTreeSet<Name>,

@@ -20,6 +20,8 @@ use super::{Checked, PREFIXES, versions};
 
 /// Longer than a calm plan delays any replica.
 const LAG_MAX: Duration = Duration::from_millis(500);
+/// In a calm plan the usage is right sooner than a cached total expires, or anti-entropy would correct it.
+const CALM_USAGE_WITHIN: Duration = Duration::from_secs(3);
 
 fn read(model: &Model, who: Who, name: Name, width: Option<u32>) -> Result<Item, Refusal> {
     let (rights, settings, object) =
@@ -161,8 +163,8 @@ async fn settled_usage(
     prefix: String,
     is_right: impl Fn(&[u64; 4]) -> bool,
 ) -> Result<[u64; 4], Error> {
-    let (request, end) =
-        (v1::UsageRequest { bucket: bucket.to_owned(), prefix }, Instant::now() + SETTLES_WITHIN);
+    let request = v1::UsageRequest { bucket: bucket.to_owned(), prefix };
+    let end = Instant::now() + if turn.audit.is_calm { CALM_USAGE_WITHIN } else { SETTLES_WITHIN };
     loop {
         let usage = ask!(turn, Read, [request], |s| s.api.usage(&s.context, request).await)?;
         let totals = [usage.objects, usage.bytes, usage.versions, usage.charged_bytes];

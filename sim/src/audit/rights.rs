@@ -12,12 +12,14 @@ pub(super) const USERS: [(&str, &str, &str); 3] =
     [("default", "ann", "editor"), ("default", "anna", "editors"), ("other", "ann", "editor")];
 pub(super) const ACCESS_KEYS: usize = 2;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Who {
     pub(super) role: Role,
     pub(super) origin: Option<&'static str>,
     /// The place of the grant that it names.
     pub(super) through: Option<usize>,
+    /// It signs with temporary S3 credentials, which have all of its rights.
+    pub(super) is_in_session: bool,
 }
 
 /// With its place among the users, keys or links.
@@ -33,6 +35,8 @@ pub(super) enum Role {
 pub(super) struct Key {
     pub(super) id: String,
     pub(super) token: String,
+    /// `data`, `backup` or `monitor`.
+    pub(super) role: &'static str,
     /// Empty: all.
     pub(super) bucket: &'static str,
     pub(super) prefix: &'static str,
@@ -40,7 +44,6 @@ pub(super) struct Key {
     /// A second scope in the first bucket: a prefix and a verb.
     pub(super) more: Option<(&'static str, &'static str)>,
     pub(super) is_revoked: bool,
-    pub(super) is_backup: bool,
     pub(super) end_hour: Option<u64>,
 }
 
@@ -97,7 +100,8 @@ pub(super) struct Rights<'a> {
 }
 
 impl Who {
-    pub(super) const ADMIN: Self = Self { role: Role::Admin, origin: None, through: None };
+    pub(super) const ADMIN: Self =
+        Self { role: Role::Admin, origin: None, through: None, is_in_session: false };
 
     pub(super) fn draw(random: &mut Random, origins: &[&'static str]) -> Self {
         let role = match random.below(20) {
@@ -106,7 +110,7 @@ impl Who {
             15..19 => Role::Key(random.index(ACCESS_KEYS)),
             _ => Role::Anonymous,
         };
-        Self { role, through: None, origin: random.one_in(5).then(|| random.pick(origins)) }
+        Self { role, origin: random.one_in(5).then(|| random.pick(origins)), ..Self::ADMIN }
     }
 }
 
@@ -177,7 +181,17 @@ impl<'a> Rights<'a> {
     }
 
     pub(super) fn is_backup(self) -> bool {
-        matches!(self.who.role, Role::Key(at) if self.model.keys[at].is_backup)
+        matches!(self.who.role, Role::Key(at) if self.model.keys[at].role == "backup")
+    }
+
+    /// Whether it is an administrator, a user or a data key, with a valid token.
+    pub(super) fn can_own_links(self) -> bool {
+        let is_of_kind = match self.who.role {
+            Role::Admin | Role::User(_) => true,
+            Role::Key(at) => self.model.keys[at].role == "data",
+            Role::Anonymous | Role::Link(_) => false,
+        };
+        is_of_kind && self.admitted().is_ok()
     }
 
     pub(super) fn is_in_scope(self, verb: &str) -> bool {

@@ -77,3 +77,14 @@ pub(super) async fn session(turn: &mut Turn<'_>) -> Checked {
     });
     turn.expect(within, expected, real)
 }
+
+/// Only a user's JWT or a lasting key begins a session.
+pub(super) async fn assume(turn: &mut Turn<'_>) -> Checked {
+    let who = turn.who;
+    let rights = turn.audit.model.rights(who, turn.name);
+    let is_lasting =
+        !matches!(who.role, Role::Anonymous | Role::Link(_)) && !who.is_in_session && who.through.is_none();
+    let expected = Refusal::Denied.unless(is_lasting && rights.admitted().is_ok());
+    let real = ask!(turn, Read, [], |s| s.api.assume(&s.context, None, None).await.map(drop));
+    turn.expect("no policy", expected, real)
+}

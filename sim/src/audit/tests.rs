@@ -11,7 +11,10 @@ use super::settings::{Settings, VERBS};
 use crate::random::Random;
 
 /// Each type with verbs, and how a generator comes to it.
-const APIS: [(&str, &[&str]); 7] = [
+const APIS: [(&str, &[&str]); 10] = [
+    ("AdminApi", &["admin"]),
+    ("SettingsEditor", &["editor", "settings(&s.context)?", "settings(&with_attributes(&s))?", "admin"]),
+    ("HookApi", &["hooks", "hooks(&s.context)?"]),
     ("Sharing", &["api", "delegations()"]),
     ("Grants", &["grants"]),
     ("ObjectApi", &["api"]),
@@ -22,6 +25,17 @@ const APIS: [(&str, &[&str]); 7] = [
 ];
 /// Steps of other verbs, which front ends also take by themselves.
 const NO_VERBS: [&str; 6] = ["may", "policy", "before_refusal", "admit_url", "for_call", "s3_key_for"];
+/// Probes and steps of a rotation, which no caller's token reaches; helpers of the editor; and S3's form of `HookApi::put`.
+const NO_COMMANDS: [&str; 8] = [
+    "reaches_quorums",
+    "may_stop",
+    "adopt_first_key",
+    "document",
+    "change",
+    "write",
+    "has_objects",
+    "set_filters",
+];
 /// Users write to the model's buckets, which a website forbids. `actors::site` has its workload and its oracle.
 const OF_WEBSITES: [&str; 4] = ["website", "open_site", "learn_sites", "follow_domains"];
 
@@ -34,7 +48,9 @@ fn every_verb_has_a_generator() {
     let generators = String::from_iter(generators).replace(char::is_whitespace, "");
     let mut sources = crate::reach::product_sources(root).unwrap();
     sources.retain(|path| {
-        path.starts_with(root.join("node/objects")) || path.starts_with(root.join("node/access/src/grants"))
+        ["node/objects", "node/access/src/grants", "node/access/src/editor.rs", "node/hooks"]
+            .iter()
+            .any(|part| path.starts_with(root.join(part)))
     });
     let sources = String::from_iter(sources.iter().map(|path| fs::read_to_string(path).unwrap()));
     for (api, receivers) in APIS {
@@ -45,7 +61,10 @@ fn every_verb_has_a_generator() {
             blocks.flat_map(|block| block.split("\n}").next().unwrap().split("pub async fn ").skip(1));
         let verbs = Vec::from_iter(methods.filter_map(|method| method.split(['(', '<']).next()));
         assert!(!verbs.is_empty(), "{api} was not found");
-        for verb in verbs.into_iter().filter(|verb| !NO_VERBS.contains(verb) && !OF_WEBSITES.contains(verb)) {
+        for verb in verbs
+            .into_iter()
+            .filter(|verb| ![&NO_VERBS[..], &NO_COMMANDS, &OF_WEBSITES].concat().contains(verb))
+        {
             assert!(
                 receivers.iter().any(|it| generators.contains(&format!("{it}.{verb}("))),
                 "no generator calls {api}::{verb}"

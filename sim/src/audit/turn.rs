@@ -18,11 +18,11 @@ use super::model::{Name, Refusal, unix_ms};
 use super::rights::{Role, Who};
 use super::settings::ORIGINS;
 use super::stack::Shown;
-use super::{Audit, BUCKETS, Checked, KEYS, reads};
+use super::{Audit, BUCKETS, Caller, Checked, KEYS, reads};
 use crate::cluster_node::ADMIN_KEY;
 use crate::fired::fire;
-use crate::hooks;
 use crate::random::Random;
+use crate::{hooks, tally};
 
 /// Longer than the faults of any drawn plan.
 pub(super) const SETTLES_WITHIN: Duration = Duration::from_secs(100);
@@ -35,6 +35,8 @@ pub(super) struct Turn<'a> {
     pub(super) random: Random,
     pub(super) call: &'static str,
     pub(super) who: Who,
+    /// The caller that the plan names, with its kind.
+    pub(super) named_caller: Option<(Who, Caller)>,
     pub(super) name: Name,
     /// Of the last call.
     pub(super) op: OpId,
@@ -82,7 +84,17 @@ impl<'a> Turn<'a> {
     pub(super) fn new(audit: &'a mut Audit, key: usize, mut random: Random) -> Self {
         let name = Name(BUCKETS[usize::from(random.one_in(10))], KEYS[key % KEYS.len()]);
         let (who, node) = (Who::ADMIN, random.index(audit.doors.len()));
-        Self { audit, random, call: "", who, name, op: OpId::default(), told: Vec::new(), node }
+        Self {
+            audit,
+            random,
+            call: "",
+            who,
+            named_caller: None,
+            name,
+            op: OpId::default(),
+            told: Vec::new(),
+            node,
+        }
     }
 
     /// Mostly one with some right to the key.
@@ -126,6 +138,15 @@ impl<'a> Turn<'a> {
                 self.audit.doors[self.node].run(call(session)).await?
             };
             let answer = answer.await;
+            if let Err(error) = &answer {
+                tally::on_error(error);
+                // Every replica answers, so nothing excuses an outage.
+                if self.audit.is_calm
+                    && matches!(error.code, Code::Unavailable | Code::Timeout | Code::OutcomeUnknown)
+                {
+                    return answer;
+                }
+            }
             match answer.as_ref().map_err(|error| &error.code) {
                 Err(_) if Instant::now() > end => return answer,
                 Err(Code::StaleOpId(floor)) => (self.op, retry) = (self.fresh_op(*floor), false),
@@ -153,6 +174,9 @@ impl<'a> Turn<'a> {
         let said = real.as_ref().map(drop).map_err(ToString::to_string);
         self.told.push(format!("{:?} with {inputs:?} gets {said:?}", self.who));
         fire(self.call, real.is_ok().into());
+        if let Some((_, caller)) = self.named_caller.filter(|(who, _)| *who == self.who) {
+            tally::on_call(self.call, caller);
+        }
         let real = real.map_err(|error| Refusal::of(&error.code));
         match (expected, real) {
             (Err(Refusal::Any), Err(refusal)) if refusal != Refusal::Unforeseen => Ok(()),
@@ -170,7 +194,7 @@ impl<'a> Turn<'a> {
     }
 
     async fn session(&self, kind: Kind, retry: bool) -> Result<Session, Error> {
-        let (door, model, Who { role, origin, through }, op) =
+        let (door, model, Who { role, origin, through, is_in_session }, op) =
             (&self.audit.doors[self.node], &self.audit.model, self.who, self.op);
         let ((api, admin), token, name) = (door.apis()?, model.token(role), self.name.real());
         let token = token.map(|token| {
@@ -184,7 +208,8 @@ impl<'a> Turn<'a> {
         // In an outage a node may read by old settings. After the check of a write it has the newest.
         let refreshes = kind == Kind::Read && !self.audit.is_calm;
         // A watch would outlive the rules that its session's claims were chosen for.
-        let is_session = matches!(role, Role::User(_))
+        let is_drawn = matches!(role, Role::User(_))
+            && self.named_caller.is_none()
             && through.is_none()
             && self.call != "watch"
             && self.call != "session"
@@ -198,7 +223,7 @@ impl<'a> Turn<'a> {
             }
             let mut principal = Principal::anonymous(None, origin);
             api.admit_read(&mut principal, token.as_deref(), read.as_ref(), 1).await?;
-            if is_session {
+            if is_in_session || is_drawn {
                 principal = super::sessions::open(
                     &api,
                     &api.assume(&RequestContext::new(principal), None, None).await?,

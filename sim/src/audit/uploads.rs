@@ -17,7 +17,7 @@ use super::stack::{CHUNK, Item, Shown, hash_of, short};
 use super::turn::Turn;
 use super::writes::{new_item, written};
 
-fn body_of(bytes: Bytes) -> NewBody<'static> {
+pub(super) fn body_of(bytes: Bytes) -> NewBody<'static> {
     if bytes.len() <= CHUNK {
         return NewBody::Whole(bytes);
     }

@@ -61,8 +61,13 @@ pub(super) async fn watch(turn: &mut Turn<'_>) -> Checked {
 
 /// Ends the watches through grants. A change of their grant would end them too, and their clients would open others.
 pub(super) async fn drop_lent(audit: &mut Audit) -> Checked {
+    drop_where(audit, |who| who.through.is_some()).await
+}
+
+/// Checks the watches of some callers a last time, and ends them.
+pub(super) async fn drop_where(audit: &mut Audit, is_ending: fn(Who) -> bool) -> Checked {
     converge(audit).await?;
-    audit.watches.retain(|watch| watch.who.through.is_none());
+    audit.watches.retain(|watch| !is_ending(watch.who));
     Ok(())
 }
 

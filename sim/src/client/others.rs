@@ -26,6 +26,7 @@ impl SimClient {
 
     /// It calls this node only.
     pub(crate) fn pinned(&self, node: &str) -> Client {
+        crate::availability::on_pinned(node);
         let client = self.another("any", vec![address(node)], Arc::new(self.net.clone()));
         client.use_endpoints_only();
         client

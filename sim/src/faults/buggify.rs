@@ -2,14 +2,21 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use node::env::buggify::Mishap;
 
 use crate::fired::fire;
+use crate::net::current_host_name;
 use crate::random::Random;
+use crate::troubles::Trouble;
 
 /// A run disturbs one in so many kinds of calls.
 const KINDS_ONE_IN: u64 = 4;
+/// A leader does not repeat these on a living connection, so the replica has no vote on that key until it answers.
+const STEPS: [&str; 2] = ["peer/Read", "peer/Accept"];
+/// A peer's lost answer comes this late.
+const LOST_FOR: Duration = Duration::from_secs(30);
 
 struct Chooser {
     salt: u64,
@@ -41,6 +48,11 @@ impl Chooser {
         fire("buggify", 1);
         let time = random.log_ms(1, if self.only_delays { 100 } else { 2000 });
         let mishaps = [Mishap::Delay(time), Mishap::DelayAnswer(time), Mishap::Fail, Mishap::LoseAnswer];
-        Some(random.pick(&mishaps[..if self.only_delays { 2 } else { 4 }]))
+        let mishap = random.pick(&mishaps[..if self.only_delays { 2 } else { 4 }]);
+        if !self.only_delays {
+            let is_lost_step = mishap == Mishap::LoseAnswer && STEPS.contains(&kind);
+            Trouble::Impaired(current_host_name()).note(if is_lost_step { LOST_FOR } else { time });
+        }
+        Some(mishap)
     }
 }

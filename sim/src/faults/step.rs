@@ -6,7 +6,8 @@ use super::{Blow, aimed};
 use crate::disk::{DiskFault, FileKind, Latency, Strike};
 use crate::fired::fire;
 use crate::registry::RegistryFault;
-use crate::world::World;
+use crate::troubles::Trouble;
+use crate::world::{REGISTRY, World};
 
 /// One primitive change of the world.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -143,7 +144,11 @@ impl Step {
                 world.disk(node).set_fault(DiskFault::SyncError, Some(once));
             }
             Self::SlowDisk(node, latency) => world.slow_disk(node, *latency),
-            Self::StallDisk(node, time) => world.disk(node).stall(*time),
+            Self::StallDisk(node, time) => {
+                // The stall begins at the node's next wait, which may be a while.
+                Trouble::Impaired(node.as_str().into()).note(2 * *time);
+                world.disk(node).stall(*time);
+            }
             Self::Rot(node, files) => drop(world.disk(node).rot(*files, None)),
             Self::BreakDisk(node, fault, strike) => world.disk(node).set_fault(*fault, Some(*strike)),
             Self::MendDisk(node, fault) => world.disk(node).set_fault(*fault, None),
@@ -158,7 +163,10 @@ impl Step {
                 world.darken_registry();
             }
             Self::StartRegistry => world.start_registry(),
-            Self::RegistryWrong(fault) => world.registry().lock().begin(*fault),
+            Self::RegistryWrong(fault) => {
+                Trouble::Impaired(REGISTRY.into()).note(Duration::ZERO);
+                world.registry().lock().begin(*fault);
+            }
             Self::RegistryRight(fault) => world.registry().lock().end(*fault),
             Self::Relayout => fire("relayout", u64::from(world.relayout())),
             Self::Archive => world.archive(),

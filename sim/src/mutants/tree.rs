@@ -177,6 +177,13 @@ fn crate_manifest(path: &Path, bytes: &[u8]) -> Result<String, TreeError> {
     for key in ["lints", "dev-dependencies", "test", "bench", "example"] {
         manifest.remove(key);
     }
+    // The switch is in `core`, which a few crates of the node do without.
+    if path.starts_with("node")
+        && let Some(dependencies) = manifest.get_mut("dependencies").and_then(toml::Value::as_table_mut)
+    {
+        let inherited = toml::Table::from_iter([("workspace".to_owned(), true.into())]);
+        dependencies.entry("holdfast-core").or_insert(inherited.into());
+    }
     // What stands for what was replaced is neither formatted nor always reached.
     let lints = toml::from_str("rust.warnings = \"allow\"").expect("this is valid TOML");
     manifest.insert("lints".to_owned(), toml::Value::Table(lints));

@@ -24,6 +24,7 @@ use crate::host::{HostId, Process};
 use crate::panics;
 use crate::random::keyed;
 use crate::trace::Trace;
+use crate::troubles::Trouble;
 
 thread_local! {
     /// Whose code runs.
@@ -191,6 +192,23 @@ impl Fabric {
     /// Changes the link from one machine to another, in that direction only.
     pub(crate) fn with_link<T>(&self, from: HostId, to: HostId, body: impl FnOnce(&mut Link) -> T) -> T {
         body(&mut self.state.lock().links[from.0][to.0])
+    }
+
+    /// What is wrong with the links now.
+    pub(crate) fn link_troubles(&self) -> Vec<Trouble> {
+        let state = self.state.lock();
+        let mut troubles = Vec::new();
+        for (from, links) in state.machines.iter().zip(&state.links) {
+            for (to, link) in state.machines.iter().zip(links) {
+                if link.is_cut() {
+                    troubles.push(Trouble::Cut { from: from.name.clone(), to: to.name.clone() });
+                }
+                if link.is_unreliable() {
+                    troubles.push(Trouble::Unreliable { from: from.name.clone(), to: to.name.clone() });
+                }
+            }
+        }
+        troubles
     }
 
     /// The line that all of a machine's packets leave by.

@@ -92,6 +92,11 @@ impl Link {
         !self.cuts.is_empty()
     }
 
+    /// Whether packets that are not cut off may be late or lost.
+    pub(super) fn is_unreliable(&self) -> bool {
+        self.loss > 0 || self.resets > 0 || !self.slow.is_zero() || self.bandwidth > 0
+    }
+
     /// One more cut, by a fault of this kind.
     pub(crate) fn cut(&mut self, kind: &'static str) {
         self.cuts.push(kind);

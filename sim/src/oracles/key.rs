@@ -1,6 +1,7 @@
 //! One key across all nodes: what was proposed, who holds it, what is chosen.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use holdfast_core::history::{Effect, Seen};
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
@@ -9,6 +10,7 @@ use holdfast_core::term::{Ballot, ConfigVersion, Term, Version};
 use node::uploads::LargeBody;
 
 use super::{LINEAGE, MAJORITIES, NEVER, NO_INVENTION, ONE_RECORD, ONLY_CHOSEN, Wrong, wrong};
+use crate::hooks::now;
 
 /// One key.
 #[derive(Clone)]
@@ -33,6 +35,9 @@ struct Proposal {
     holders: BTreeSet<NodeId>,
     /// Of these, who was given it because it was chosen.
     given: BTreeSet<NodeId>,
+    proposed_at: Duration,
+    /// When a node first knew that it is chosen.
+    chosen_at: Option<Duration>,
 }
 
 impl Key {
@@ -71,6 +76,21 @@ impl Key {
     /// Those that are known to be chosen, in their order.
     pub(super) fn chosen_records(&self) -> impl Iterator<Item = &Record> {
         self.chosen.iter().map(|ballot| self.record(*ballot))
+    }
+
+    /// The last ballot that was known to be chosen at `time`, unless the key was purged since.
+    pub(super) fn chosen_by(&self, time: Duration) -> Option<Ballot> {
+        let is_known = |ballot: &Ballot| self.proposals[ballot].chosen_at.is_some_and(|at| at <= time);
+        self.chosen.iter().rev().copied().find(is_known).filter(|chosen| Some(*chosen) > self.purged)
+    }
+
+    pub(super) fn proposed_at(&self, ballot: Ballot) -> Duration {
+        self.proposals[&ballot].proposed_at
+    }
+
+    /// The objects that the key may have held from this ballot on. [`Ballot::ZERO`] stands for its first absence.
+    pub(super) fn objects_since(&self, ballot: Ballot) -> impl Iterator<Item = Option<&Object>> {
+        self.proposed_since(ballot).map(Record::object).chain((ballot == Ballot::ZERO).then_some(None))
     }
 
     pub(super) fn on_purged(&mut self, tombstone: Ballot) {
@@ -116,7 +136,13 @@ impl Key {
                 format!("proposes {:?} under the lower ballot {ballot:?}", record.version),
             ));
         }
-        let new = || Proposal { record: record.head(), holders: BTreeSet::new(), given: BTreeSet::new() };
+        let new = || Proposal {
+            record: record.head(),
+            holders: BTreeSet::new(),
+            given: BTreeSet::new(),
+            proposed_at: now(),
+            chosen_at: None,
+        };
         let known = self.proposals.entry(ballot).or_insert_with(new);
         check_same(known, ballot, record)
     }
@@ -181,9 +207,11 @@ impl Key {
 
     /// It is chosen: does it follow from what was chosen before, and does what was chosen above it follow from it?
     pub(super) fn on_chosen(&mut self, ballot: Ballot, record: &Record) -> Result<(), Wrong> {
-        let Some(known) = self.proposals.get(&ballot) else {
+        let Some(known) = self.proposals.get_mut(&ballot) else {
             return Err(wrong(NO_INVENTION, format!("takes {ballot:?} for chosen, which nobody proposed")));
         };
+        known.chosen_at.get_or_insert_with(now);
+        let known = &self.proposals[&ballot];
         check_same(known, ballot, record)?;
         if !self.chosen.insert(ballot) {
             return Ok(());

@@ -26,12 +26,15 @@
 
 #[cfg(test)]
 mod cluster;
+mod health;
 mod key;
+mod lag;
 mod placed;
 mod replica;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod versions;
 mod writes;
 
@@ -50,6 +53,7 @@ use node::env::witness::{Fact, Recovered, Witness};
 use node::uploads::LargeBody;
 use parking_lot::Mutex;
 
+use crate::excuses::{Check, Excuse};
 use crate::hooks;
 use key::Key;
 use replica::Replica;
@@ -480,7 +484,8 @@ impl State {
                 && self.keys.get(name).is_some_and(|key| key.is_tombstone(ballot))
         };
         let missing = replica.missing(promised, holds, lost, is_voter, is_purged);
-        if host.excused && (missing.is_some() || holds.is_none()) {
+        let is_complete = missing.is_none() && holds.is_some();
+        if Excuse::SilentLoss.passes(Check { holds: is_complete, is_excused: host.excused }) && !is_complete {
             host.has_forgotten = true;
             return Ok(());
         }
@@ -488,7 +493,9 @@ impl State {
             return Err(wrong(KEPT, missing));
         }
         let unreadable = holds.is_none_or(|holds| holds.iter().any(|recovered| recovered.held.is_none()));
-        if unreadable && !host.excused && !host.misreads {
+        if !Excuse::UnreadableRecords
+            .passes(Check { holds: !unreadable, is_excused: host.excused || host.misreads })
+        {
             let sentence =
                 "comes back and cannot read all that it holds, on a disk that keeps and reads everything";
             return Err(wrong(KEPT, sentence));

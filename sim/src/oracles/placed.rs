@@ -13,6 +13,7 @@ use node::env::witness::Recovered;
 use super::key::Key;
 use super::terms::LayoutId;
 use super::{HANDED_OVER, KEPT, Oracles, PURGED, State, Wrong, by_name, or_nothing, wrong};
+use crate::excuses::{Check, Excuse};
 
 impl Oracles {
     /// The disk of `host` is another one now, an empty one.
@@ -177,8 +178,9 @@ impl State {
         for name in given_up {
             replica.holds.remove(&name);
             let chosen = self.keys.get(&name).and_then(Key::last_chosen);
-            if let Some(ballot) =
-                chosen.filter(|_| !self.accepts_loss && self.configs.is_voter(layout, name.partition(), me))
+            let needed = chosen.filter(|_| self.configs.is_voter(layout, name.partition(), me));
+            if !Excuse::AcceptedLoss.passes(Check { holds: needed.is_none(), is_excused: self.accepts_loss })
+                && let Some(ballot) = needed
             {
                 let sentence = format!("gives up {name}, of which {ballot:?} is chosen");
                 return Err(wrong(KEPT, sentence));

@@ -53,6 +53,11 @@ impl Configs {
         Ok((id, moved))
     }
 
+    /// A layout that some node has counted by.
+    pub(super) fn layout(&self, id: LayoutId) -> Option<&Layout> {
+        self.seen.get(&id)
+    }
+
     /// Whether a partition counts on a node, by a layout.
     pub(super) fn is_voter(&self, layout: LayoutId, partition: Partition, node: NodeId) -> bool {
         self.seen.get(&layout).is_none_or(|layout| layout.partition(partition).counts_on(node))

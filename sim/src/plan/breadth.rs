@@ -143,6 +143,7 @@ impl Breadth {
                     bytes,
                     seed,
                     call: None,
+                    caller: None,
                 });
             }
         }

@@ -42,6 +42,7 @@ impl Plan {
             encrypted: Some(random.fork("encrypted").index(3)),
             enforced: false,
             hooks: false,
+            monitored: false,
             limits: 0,
             cold_keys: 0,
             released: None,

@@ -1,5 +1,7 @@
 //! Small plans: one workload, one to three kinds of fault that repeat, and no final phase.
 
+use std::ops::Range;
+
 use super::drawn::{self, RESERVE};
 use super::{ALL_AT_ONCE, PATIENT_MS, Phase, Plan, PlannedFault, breadth};
 use crate::disk::Latency;
@@ -43,20 +45,29 @@ pub enum Family {
     TwoSites,
     /// Machines with several disks that stop, fill and stay away
     Upkeep,
+    /// An operator drains, pauses, grows, rotates and scrubs, and acts on each report
+    Procedures,
 }
 
 impl Family {
-    /// Of 64 seeds, five are mixed, four have two sites and two are upkeep. The exact model's calm plans get five, and the
-    /// other families share the rest equally with them.
+    /// Of 64 seeds, eight are the exact model's calm plans, two are upkeep and two procedures. Each other family has four.
     pub fn of(seed: u64) -> Self {
         let all = <Self as clap::ValueEnum>::value_variants();
         match seed % 16 {
             15 => Self::TwoSites,
             11 if seed % 32 == 27 => Self::Upkeep,
-            3 | 7 | 11 if seed % 64 < 32 => Self::Mixed,
-            3 | 7 | 11 => Self::Api,
-            _ => all[((seed - seed / 4) % (all.len() as u64 - 3)) as usize],
+            11 => Self::Procedures,
+            3 | 7 if seed % 64 < 32 => Self::Mixed,
+            3 | 7 => Self::Api,
+            _ => all[((seed - seed / 4) % (all.len() as u64 - 4)) as usize],
         }
+    }
+
+    /// How many earlier seeds have this seed's family, so that its plans can go through a list in turn.
+    fn rank_of(seed: u64) -> usize {
+        let count = |seeds: Range<u64>| seeds.filter(|other| Self::of(*other) == Self::of(seed)).count();
+        let blocks = (seed / 64 % 1024) as usize;
+        blocks * count(0..64) + count(0..seed % 64)
     }
 }
 
@@ -66,7 +77,7 @@ impl Plan {
         let (family, mixed, mut random) =
             (Family::of(seed), Self::random(seed, mode), Random::new(seed, "small"));
         if family == Family::Mixed {
-            return mixed;
+            return Self { monitored: random.one_in(2), ..mixed };
         }
         let mut plan = Self {
             nodes: random.pick(&[3, 3, 3, 4]),
@@ -77,6 +88,7 @@ impl Plan {
             encrypted: Some(Random::new(seed, "encrypted").index(3)),
             enforced: false,
             hooks: false,
+            monitored: random.fork("monitored").one_in(2),
             limits: if random.one_in(4) { 0 } else { 1 + random.below(1_000_000) as u32 },
             cold_keys: 0,
             released: None,
@@ -195,6 +207,9 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
                 &[0],
                 random,
             );
+            if family == Family::Api {
+                add_pairs(plan);
+            }
         }
         Family::TwoSites => {
             plan.mode = Mode::Direct;
@@ -209,9 +224,13 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
             plan.upload_expiry_ms = random.pick(&[2_000, 86_400_000, 86_400_000]);
             add_calls(plan, Verb::TwoSites, two_sites::CALLS, 30, &[0], random);
         }
-        Family::Upkeep => {
-            let (machines, disks) =
-                random.pick(&[(3, 3), (3, 5), (3, 6), (3, 6), (3, 9), (4, 4), (4, 6), (4, 8)]);
+        Family::Upkeep | Family::Procedures => {
+            let (machines, disks) = match family {
+                Family::Upkeep => {
+                    random.pick(&[(3, 3), (3, 5), (3, 6), (3, 6), (3, 9), (4, 4), (4, 6), (4, 8)])
+                }
+                _ => random.pick(&[(4, 4), (4, 4), (4, 5)]),
+            };
             plan.machines = Some(machines);
             plan.nodes = disks;
             plan.mode = Mode::Direct;
@@ -226,7 +245,10 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
             plan.join_delay_ms = 1_000;
             plan.out_after_ms = 6_000;
             plan.without = Phase::ALL.into();
-            add_calls(plan, Verb::Upkeep, upkeep::CALLS, 6, &[0], random);
+            match family {
+                Family::Upkeep => add_calls(plan, Verb::Upkeep, upkeep::CALLS, 6, &[0], random),
+                _ => add_procedures(plan, random),
+            }
         }
         Family::Store => {
             (plan.keys, plan.clients, plan.time_ms) = (random.pick(&[4, 30, 120]), 1, 1_000);
@@ -243,6 +265,30 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
                 random,
             );
         }
+    }
+}
+
+/// Turns a fifth of the operations into the family's next pairs of a call and a kind of caller, and a few into rare refusals.
+fn add_pairs(plan: &mut Plan) {
+    let ops = Vec::from_iter(plan.ops.iter_mut().step_by(5));
+    let pairs = audit::pairs().into_iter().cycle().skip(Family::rank_of(plan.seed) * ops.len());
+    for (op, (call, caller)) in ops.into_iter().zip(pairs) {
+        op.call = Some(call.to_owned());
+        op.caller = Some(caller);
+    }
+    for op in plan.ops.iter_mut().skip(1).step_by(130).filter(|op| op.caller.is_none()) {
+        op.call = Some("provoke".to_owned());
+    }
+}
+
+/// Adds the family's next three procedures, in a random order.
+fn add_procedures(plan: &mut Plan, random: &mut Random) {
+    add_ops(plan, &[Verb::Upkeep], 3, &[0], random);
+    let procedures = upkeep::PROCEDURES.into_iter().cycle().skip(Family::rank_of(plan.seed) * plan.ops.len());
+    for (op, procedure) in plan.ops.iter_mut().zip(procedures) {
+        op.call = Some(procedure.to_owned());
+        op.condition = When::Always;
+        plan.enforced |= procedure == "rotate";
     }
 }
 
@@ -267,6 +313,7 @@ fn add_ops(plan: &mut Plan, verbs: &[Verb], count: usize, sizes: &[usize], rando
             bytes: random.pick(sizes),
             seed,
             call: None,
+            caller: None,
         });
         at_ms = if random.one_in(3) { random.below(plan.time_ms) } else { at_ms + random.below(10) };
     }
@@ -291,7 +338,7 @@ fn add_calls(
 }
 
 fn add_faults(plan: &mut Plan, family: Family, mut random: Random) {
-    if matches!(family, Family::Store | Family::TwoSites | Family::Upkeep) {
+    if matches!(family, Family::Store | Family::TwoSites | Family::Upkeep | Family::Procedures) {
         return;
     }
     if family == Family::Api || !random.one_in(3) {

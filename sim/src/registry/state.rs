@@ -44,6 +44,11 @@ pub struct State {
 }
 
 impl State {
+    /// Whether a fault that lasts is on.
+    pub(crate) fn is_faulty(&self) -> bool {
+        self.switches != Switches::default() || hooks::now() < self.away_until
+    }
+
     /// An empty registry. `seed`: decides what faults leave open.
     pub fn new(seed: u64, trace: Trace) -> Self {
         Self {

@@ -6,9 +6,13 @@ use tokio::time::Instant;
 
 use super::{Failure, Run, SWEPT_WITHIN};
 use crate::cluster_node::Door;
+use crate::excuses::{Check, Deadline, Excuse};
 use crate::finale::LastAct;
+use crate::troubles::{self, Span};
 use crate::workload::PlannedOp;
 
+/// Without a fault, every replica gets each write without anti-entropy.
+const REPLICATED_WITHIN: Duration = Duration::from_secs(3);
 /// Nodes compare what they hold every 30 s.
 const EQUAL_WITHIN: Duration = Duration::from_secs(100);
 /// An operation lives as long as its deadline says, a minute at most.
@@ -21,7 +25,7 @@ impl Run<'_> {
     /// Nobody asks for anything any more: soon no node has anything under way. What is never given back runs out some
     /// day.
     pub(super) fn at_rest(&mut self) -> Result<(), Failure> {
-        let nodes = self.world.sound_nodes();
+        let nodes = self.world.serving_nodes();
         let job = self.world.spawn("c0", move |client| async move {
             for node in nodes {
                 let rests = |status: holdfast::ClusterStatus| status.operations + status.repairs == 0;
@@ -54,16 +58,23 @@ impl Run<'_> {
 
     /// Nobody reads or writes: what a replica has missed comes all the same.
     pub(super) fn replicas_are_equal(&mut self) -> Result<(), Failure> {
-        let limit = self.world.now() + EQUAL_WITHIN;
+        let began = self.world.now();
+        let is_excused =
+            troubles::any_during(Span::since(self.times.safety.max(began.saturating_sub(EQUAL_WITHIN))));
+        let deadline = Deadline {
+            prompt: REPLICATED_WITHIN,
+            late: EQUAL_WITHIN,
+            excuse: Excuse::MissedWrite,
+            is_excused,
+        };
         while let Some(unequal) = self.world.unequal_replicas() {
-            if self.world.now() > limit {
-                return Err(Failure::new(
-                    "replicas differ",
-                    format!("{unequal} {} s after the last operation", EQUAL_WITHIN.as_secs()),
-                ));
+            if self.world.now() > began + deadline.limit() {
+                let why = format!("{unequal} {:?} after the last operation", deadline.limit());
+                return Err(Failure::new("replicas differ", why));
             }
             self.world.run_for(Duration::from_secs(1));
         }
+        deadline.on_met(began);
         Ok(())
     }
 
@@ -84,11 +95,12 @@ impl Run<'_> {
         self.world.lacking_bytes().map_or(Ok(()), |why| Err(Failure::new("lacking bytes", why)))
     }
 
-    /// Whatever a whole cluster has been through, a scrub comes to its verdict. Last, since it would mend what the other
+    /// Whatever a whole cluster has been through, a scrub comes to its verdict, which is true. Last, since it would mend what the other
     /// checks look for.
     pub(super) fn scrub_ends(&mut self) -> Result<(), Failure> {
-        let is_sound = self.world.sound_nodes() == self.world.nodes();
-        if !is_sound || !self.random.fork("scrub").one_in(4) || self.world.who_says_whole().is_none() {
+        let has_damage = self.world.sound_nodes() != self.world.nodes();
+        let is_drawn = has_damage || self.random.fork("scrub").one_in(4);
+        if !is_drawn || self.world.has_lost_node() || self.world.who_says_whole().is_none() {
             return Ok(());
         }
         let told = self.world.call("c0", async |client| {
@@ -101,8 +113,18 @@ impl Run<'_> {
                 }
             }
         });
+        // The scrub itself may have led a node to find the damage that keeps it from starting.
+        let is_lost = self.world.has_lost_node();
+        Excuse::LostNode.passes(Check { holds: told.is_ok(), is_excused: is_lost });
+        if is_lost && told.is_err() {
+            return Ok(());
+        }
         told.map_err(|told| {
             Failure::new("liveness", format!("a scrub of the healed cluster does not end: {told}"))
+        })?;
+        let lacking = self.world.lacking_bytes_on(self.world.nodes());
+        lacking.map_or(Ok(()), |why| {
+            Err(Failure::of_oracle("health", format!("a scrub finds all sound, and {why}")))
         })
     }
 }

@@ -8,6 +8,7 @@ use crate::excuses::{Excuse, Use};
 use crate::finale::NOT_PROMPT;
 use crate::played::Played;
 use crate::report::RunRecord;
+use crate::tally::Tally;
 
 /// The kind of failure of a run that had to be ended from outside.
 pub(crate) const OUT_OF_TIME: &str = "out of time";
@@ -38,6 +39,8 @@ pub struct Outcome {
     pub fired: BTreeMap<String, u64>,
     /// How often each excuse applied, and was needed.
     pub excuses: BTreeMap<Excuse, Use>,
+    /// The refusals and callers that occurred.
+    pub tally: Tally,
     /// Milliseconds that the slowest client needed after the core was healed.
     pub recovery_ms: u64,
     /// Points of the product's code that were reached.

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::Run;
+use crate::client::SimClient;
 use crate::faults::{Step, aimed};
 use crate::workload::{Program, keys};
 
@@ -67,6 +68,9 @@ impl Run<'_> {
 
     fn spawn_programs(&mut self, client: &str) {
         self.actors.on_client_started(&mut self.world, client);
+        if self.plan.monitored && client == "c0" {
+            self.world.spawn(client, SimClient::monitor);
+        }
         for (_, program) in self.programs.iter().filter(|(name, _)| name == client).cloned() {
             let job = self.world.spawn(client, move |client| program.run(client));
             self.jobs.push((client.to_owned(), job));

@@ -21,7 +21,7 @@ pub(super) fn check(world: &mut World, plan: &Plan) -> Result<(), Failure> {
     let asked = plan.ops.iter().filter(|op| op.verb == Verb::Usage);
     let prefixes: BTreeSet<_> =
         asked.flat_map(|op| [String::new(), some_prefix(&key_name(op.key)).to_owned()]).collect();
-    let nodes = world.sound_nodes();
+    let nodes = world.serving_nodes();
     if prefixes.is_empty() || !world.must_serve() {
         return Ok(());
     }

@@ -8,6 +8,7 @@ use tokio::time::{sleep, timeout};
 use super::commands::{Output, Printer, Verdict, pass, store};
 use super::site::{Stored, bodies};
 use super::{BUCKETS, Checked, History, ensure, unexpected};
+use crate::excuses::{Check, Excuse};
 use crate::fired::fire;
 use crate::random::Random;
 
@@ -107,6 +108,7 @@ impl History {
                 }
             }
             Ok(Err(error)) => {
+                crate::tally::on_refusal("Kind", error.kind);
                 let has_cause =
                     error.kind == Kind::Conflict || error.kind == Kind::Diverged && self.may_diverge;
                 ensure(has_cause, "stuck", || error.message.clone())?;
@@ -136,7 +138,8 @@ impl History {
         let done = real.steps(true);
         let has_lost_evidence =
             !self.keeps_tombstones && preview.failures != real.failures && done.is_subset(&shown);
-        ensure(shown == done || has_lost_evidence, "preview", || {
+        let is_as_shown = Check { holds: shown == done, is_excused: has_lost_evidence };
+        ensure(Excuse::ExpiredEvidence.passes(is_as_shown), "preview", || {
             format!("only announced: {:?}; only done: {:?}", &shown - &done, &done - &shown)
         })
     }

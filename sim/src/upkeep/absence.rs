@@ -59,7 +59,7 @@ impl Upkeep<'_> {
         self.come_back(nodes, before.version)
     }
 
-    fn layout(&self) -> Arc<Layout> {
+    pub(super) fn layout(&self) -> Arc<Layout> {
         self.world.layout().expect("it has settled")
     }
 
@@ -94,7 +94,7 @@ impl Upkeep<'_> {
     }
 
     /// Nodes look at their free space once a second.
-    fn make_room(&mut self) {
+    pub(super) fn make_room(&mut self) {
         self.world.nodes().iter().for_each(|node| self.world.disk(node).set_capacity(None));
         self.world.run_for(Duration::from_secs(2));
     }

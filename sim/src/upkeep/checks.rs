@@ -94,7 +94,7 @@ impl Upkeep<'_> {
     }
 
     /// Reads the running nodes' disks, whatever the nodes say of them.
-    fn check_copies(&self, oracle: &str, needed: usize) -> Checked {
+    pub(super) fn check_copies(&self, oracle: &str, needed: usize) -> Checked {
         let world = &*self.world;
         let keys = Vec::from_iter(self.acknowledged.keys().cloned());
         let running = world.nodes().into_iter().filter(|node| world.is_running(node));
@@ -115,7 +115,7 @@ impl Upkeep<'_> {
         Ok(())
     }
 
-    fn ids_of(&self, nodes: &[String]) -> Vec<String> {
+    pub(super) fn ids_of(&self, nodes: &[String]) -> Vec<String> {
         let layout = self.world.layout();
         let members = layout.iter().flat_map(|layout| layout.nodes.keys());
         let named = members.filter(|id| self.world.node_of(**id).is_some_and(|node| nodes.contains(&node)));

@@ -7,11 +7,16 @@
 //! * `wait`: after a yes from `cluster wait`, every disk runs and holds all its keys.
 //! * `repair`: repair sends no disk more than fits, has no put refused, and never leaves a quorum on one machine. Maintenance suspends repair.
 //! * `retired`: a node answers every acknowledged retirement or fails, also after the registry has lost its data.
+//! * `procedure`: a command does what its plan said, or is refused and changes nothing; its reports of progress are true.
+//! * `damage`: an object is read and repaired if each chunk has one good copy, and otherwise reported; a scrub's verdict is true.
 //! * `stuck`: a healthy cluster gets a yes, and an absence is repaired where there is room.
 
 mod absence;
 mod checks;
+mod damage;
+mod layouts;
 mod retirements;
+mod rotation;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,6 +28,7 @@ use tokio::time::timeout;
 use crate::plan::Plan;
 use crate::random::Random;
 use crate::run::Failure;
+use crate::tally;
 use crate::workload::{Verb, keys};
 use crate::world::{Mode, World};
 
@@ -41,6 +47,10 @@ pub(crate) const CALLS: [(&str, usize); 11] = [
     ("wait", 2),
 ];
 
+/// The names of the operator's procedures in plans. Each begins on a healthy cluster of at least four machines.
+pub const PROCEDURES: [&str; 8] =
+    ["drain", "damage", "rotate", "pause", "lose_disk", "replicate", "outage", "grow"];
+
 /// A large put would wait minutes for its quorum.
 const PUT_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -53,13 +63,25 @@ struct Upkeep<'a> {
     machines: Vec<Vec<String>>,
     /// The last acknowledged version of each key.
     acknowledged: BTreeMap<String, Version>,
+    /// How often the secrets were rotated.
+    rotations: usize,
     random: Random,
 }
 
 pub(crate) fn suits(plan: &Plan) -> bool {
     let is_alone = plan.faults.is_empty() && plan.ops.iter().all(|op| op.verb == Verb::Upkeep);
     let has_machines = plan.machines.is_some_and(|count| (3..=plan.nodes).contains(&count));
-    is_alone && has_machines && plan.mode == Mode::Direct && plan.released.is_none() && plan.reserve > 0
+    let is_possible = |call: &str| match call {
+        "rotate" => plan.enforced,
+        call => !PROCEDURES.contains(&call) || plan.machines >= Some(4),
+    };
+    let has_its_needs = plan.ops.iter().filter_map(|op| op.call.as_deref()).all(is_possible);
+    is_alone
+        && has_machines
+        && has_its_needs
+        && plan.mode == Mode::Direct
+        && plan.released.is_none()
+        && plan.reserve > 0
 }
 
 pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
@@ -67,7 +89,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
     let disks_of = |machine| (machine..plan.nodes).step_by(count).map(|node| format!("n{node}")).collect();
     let machines = (0..count).map(disks_of).collect();
     let random = Random::new(plan.seed, "upkeep");
-    let mut upkeep = Upkeep { world, plan, machines, acknowledged: BTreeMap::new(), random };
+    let mut upkeep = Upkeep { world, plan, machines, acknowledged: BTreeMap::new(), rotations: 0, random };
     upkeep.recover()?;
     let ballast = (0..4 * plan.nodes).map(|number| format!("ballast-{number}")).collect();
     upkeep.put(ballast, absence::BALLAST_BYTES).map_err(|error| Failure::of_oracle("stuck", error))?;
@@ -86,6 +108,9 @@ pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
 
 impl Upkeep<'_> {
     fn call(&mut self, call: &str) -> Checked {
+        if PROCEDURES.contains(&call) {
+            return self.follow_procedure(call);
+        }
         let nodes = self.machine_or_disk();
         let disk = &nodes[0];
         match call {
@@ -118,6 +143,23 @@ impl Upkeep<'_> {
             _ => return self.ask_during_cut(&nodes),
         }
         self.ask()
+    }
+
+    fn follow_procedure(&mut self, name: &str) -> Checked {
+        self.recover()?;
+        match name {
+            "drain" => self.drain(),
+            "pause" => self.pause(),
+            "replicate" => self.replicate(),
+            "grow" => self.grow(),
+            "lose_disk" => self.lose_disk(),
+            "damage" => self.damage(),
+            "outage" => self.outage(),
+            _ => self.rotate(),
+        }?;
+        self.check_served("procedure")?;
+        tally::on_procedure(name);
+        Ok(())
     }
 
     /// An operator asks soon after an event, when the nodes know least of it.

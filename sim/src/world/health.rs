@@ -18,6 +18,7 @@ use crate::ambient::SimAmbient;
 use crate::checks::{self, Violation};
 use crate::client::BUCKET;
 use crate::cluster_node::{NodePlace, decrypted, durable};
+use crate::excuses::{Check, Excuse};
 use crate::history::Op;
 
 impl World {
@@ -28,7 +29,13 @@ impl World {
 
     /// Whether what clients saw can be.
     pub(crate) fn check_history(&self, ops: &[Op]) -> Result<(), Violation> {
-        checks::check_purged(ops, &self.purged_keys())
+        let purged = self.purged_keys();
+        for key in &purged {
+            let own = Vec::from_iter(ops.iter().filter(|op| op.key == *key).cloned());
+            Excuse::PurgedTombstone
+                .passes(Check { holds: checks::check(&own).is_ok(), is_excused: !own.is_empty() });
+        }
+        checks::check_purged(ops, &purged)
     }
 
     /// Lets time pass until every node sees every other node and all partitions whole.
@@ -77,9 +84,9 @@ impl World {
         })
     }
 
-    /// Two replicas on sound disks that do not hold the same; `None`: there are none.
+    /// Two replicas on serving nodes that do not hold the same; `None`: there are none.
     pub fn unequal_replicas(&self) -> Option<String> {
-        self.oracles.unequal(&*self.layout()?, &self.sound_nodes())
+        self.oracles.unequal(&*self.layout()?, &self.serving_nodes())
     }
 
     /// The name of the node with this id; `None`: its disk is gone, or it has none yet.
@@ -139,17 +146,23 @@ impl World {
     }
 
     pub(crate) fn voters_of(&self, partitions: &[Partition]) -> Option<Vec<Vec<String>>> {
+        self.voters_since(self.oracles.oldest_layout(), partitions)
+    }
+
+    /// The groups of voters of these partitions, in all layouts from a version on.
+    pub(crate) fn voters_since(&self, version: u64, partitions: &[Partition]) -> Option<Vec<Vec<String>>> {
         let layout = self.layout()?;
         // One whose disk is gone is nobody that could be healed.
         let name = |id: &NodeId| self.node_of(*id).unwrap_or_else(|| "gone".to_owned());
-        let mut groups = Vec::new();
-        for layout in self.layouts_since(self.oracles.oldest_layout()).iter().chain([&layout]) {
+        let layouts = self.layouts_since(version);
+        let mut ids = BTreeSet::new();
+        for layout in layouts.iter().chain([&layout]) {
             for partition in partitions {
                 let place = layout.partition(*partition);
-                let ids = [Some(&place.replicas), place.next.as_ref()].into_iter().flatten();
-                groups.extend(ids.map(|ids| ids.iter().map(name).collect::<Vec<_>>()));
+                ids.extend([Some(&place.replicas), place.next.as_ref()].into_iter().flatten());
             }
         }
+        let mut groups = Vec::from_iter(ids.into_iter().map(|ids| Vec::from_iter(ids.iter().map(name))));
         groups.sort_unstable();
         groups.dedup();
         Some(groups)
@@ -172,7 +185,11 @@ impl World {
 
     /// Whether the healed cluster must serve every key.
     pub(crate) fn must_serve(&self) -> bool {
-        self.sound_nodes() == self.nodes() || !self.is_hopeless()
+        let is_excused = self.sound_nodes() != self.nodes() && self.is_hopeless();
+        if is_excused {
+            Excuse::LostMajority.skips_check();
+        }
+        !is_excused
     }
 
     /// The node that should lead a key, by the registry's layout.
@@ -210,6 +227,11 @@ impl World {
         sound.map(|place| place.name.clone()).collect()
     }
 
+    /// The nodes that must serve once they are healed. A damaged disk frees its node only if that is beyond repair.
+    pub(crate) fn serving_nodes(&self) -> Vec<String> {
+        if self.has_lost_node() { self.sound_nodes() } else { self.nodes() }
+    }
+
     /// Whether a node is beyond repair: its disk has destroyed data, and it has ended, or too few replicas are left to restore that.
     pub(crate) fn has_lost_node(&self) -> bool {
         let is_lost =
@@ -227,10 +249,21 @@ impl World {
         self.oracles.large_bodies_of(node).unwrap_or_default().iter().map(|body| body.upload).collect()
     }
 
+    /// The upload that a node's record of a key names.
+    pub(crate) fn upload_of(&self, node: &str, key: &str) -> Option<UploadId> {
+        let bodies = self.oracles.large_bodies_of(node)?;
+        bodies.iter().find(|body| body.name.key.as_str() == key).map(|body| body.upload)
+    }
+
     /// Which bytes of a large object a sound node would not have after a loss of power, although its records name them.
     /// There are none at any time.
     pub fn lacking_bytes(&self) -> Option<String> {
-        self.sound_nodes().into_iter().find_map(|node| {
+        self.lacking_bytes_on(self.sound_nodes())
+    }
+
+    /// A large object that one of these nodes has a record of, but not the right bytes.
+    pub(crate) fn lacking_bytes_on(&self, nodes: Vec<String>) -> Option<String> {
+        nodes.into_iter().find_map(|node| {
             let disk = self.disk(&node);
             let is_there = |body: &LargeBody| {
                 let file = durable(&disk, &format!("uploads/{}", body.upload))
@@ -263,7 +296,10 @@ impl World {
             witness: Arc::new(Unwatched),
         };
         self.runtime().block_on(async {
-            let opened = Store::open(&env, StoreOptions::new(&place.settings.cluster)).await;
+            // The disk is a copy, and the key of its digests does not matter here.
+            let options =
+                StoreOptions { accept_secrets_change: true, ..StoreOptions::new(&place.settings.cluster) };
+            let opened = Store::open(&env, options).await;
             let store = opened.map_err(|error| error.to_string())?;
             let found = |key: &String| {
                 let name = ObjectName::new(BUCKET, key).expect("a plain key");

@@ -8,6 +8,7 @@ mod clusters;
 mod harm;
 mod health;
 mod nodes;
+mod sampling;
 
 pub(crate) use archive::{Archive, fill};
 pub(crate) use harm::Reflex;
@@ -30,6 +31,7 @@ use crate::browser::web::Doubled;
 use crate::client::{ClientPlace, SimClient};
 use crate::cluster_node::{CLIENT_PORT, NodePlace, ProcessEnd};
 use crate::disk::{Latency, SimDisk};
+use crate::excuses::{Check, Excuse};
 use crate::history::History;
 use crate::hooks;
 use crate::host::HostId;
@@ -368,6 +370,7 @@ impl World {
 
     /// Lets time pass until `end`, or until something wants the world's attention.
     pub(crate) fn drive(&mut self, end: Duration) {
+        self.sample_troubles();
         let power_may_fail = self.nodes.values().any(|place| place.disk.power_may_fail());
         let end = if power_may_fail { end.min(self.now() + POWER_LOOK_EVERY) } else { end };
         let (fabric, start) = (self.fabric.clone(), self.start);
@@ -403,9 +406,9 @@ impl World {
                 let is_begun = place.disk.files().iter().any(|file| file == "identity");
                 // What befell an earlier process is no reason.
                 let has_failed = place.disk.has_destroyed() || place.disk.failures() > *failures;
-                if let Err(error) = ended
-                    && !has_failed
-                    && is_begun
+                let end = Check { holds: ended.is_ok(), is_excused: has_failed || !is_begun };
+                if !Excuse::DiskFailure.passes(end)
+                    && let Err(error) = ended
                 {
                     self.ended_for_nothing
                         .get_or_insert_with(|| format!("{} ended by itself: {error}", place.name));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -12,6 +13,7 @@ use crate::cluster_node::{Door, NodePlace, ProcessEnd, SCRUBS_EVERY, disk_keys, 
 use crate::disk::SimDisk;
 use crate::net::SimNet;
 use crate::oracles::Oracles;
+use crate::troubles::Trouble;
 
 impl World {
     /// Starts a node on a new machine with an empty disk, and answers its name. Clients hear of it from the others. In
@@ -142,6 +144,8 @@ impl World {
     pub(super) fn start_node(&mut self, node: &str) {
         let place = self.place(node).clone();
         place.end.lock().ended = None;
+        // No time may have passed since its predecessor's end.
+        Trouble::Down(node.into()).note(Duration::ZERO);
         let process = self.fabric.start_process(place.host);
         self.run_on(&process, place.run());
     }

@@ -17,6 +17,8 @@ mod deleted_keys_cost_little;
 mod deleted_keys_stay_deleted;
 mod disk_faults;
 mod events_outlast_their_receiver;
+mod everything_is_drawn;
+mod excuses;
 mod explore;
 mod health_is_true;
 mod large_clusters;

@@ -2,6 +2,7 @@
 //! The same seed gives the same trace in another process. A cluster that does not sync is found out.
 
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ const COMPARED: u64 = 16;
 const WALKS: u64 = 16;
 const STEPS: usize = 3;
 const EDITS_A_STEP: usize = 3;
+/// `everything_is_drawn` runs these families, each as a whole, and the shares run the others.
+const TALLIED: [Family; 3] = [Family::Api, Family::Procedures, Family::TwoSites];
 /// The canary must be found within so many seeds.
 const CANARY_SEEDS: u64 = 16;
 
@@ -33,7 +36,7 @@ fn farm() -> Farm {
 }
 
 /// The same seed gives the same trace in another process, and no seed fails.
-fn sweep(seeds: impl Iterator<Item = u64> + Send, mode: Mode, name: &str) {
+fn sweep(seeds: impl Iterator<Item = u64> + Send, mode: Mode, name: &str) -> Sum {
     let times = |seed| if seed < COMPARED && (mode == Mode::Direct || seed < 4) { 2 } else { 1 };
     let jobs = seeds.flat_map(|seed| std::iter::repeat_n(Job::Seed(seed, mode), times(seed)));
     let mut sum = Sum::default();
@@ -50,6 +53,17 @@ fn sweep(seeds: impl Iterator<Item = u64> + Send, mode: Mode, name: &str) {
         seed.unwrap(),
         seed.unwrap() + 1
     );
+    sum
+}
+
+fn direct_seeds() -> Range<u64> {
+    0..if isolate::is_full() { SEEDS_DIRECT_FULL } else { SEEDS_DIRECT }
+}
+
+/// Runs the seeds of one of the [`TALLIED`] families.
+pub(crate) fn sweep_family(family: Family) -> Sum {
+    assert!(TALLIED.contains(&family));
+    sweep(direct_seeds().filter(move |seed| Family::of(*seed) == family), Mode::Direct, "direct")
 }
 
 /// One test for each share of the seeds, so that none comes near the timeout that ends a hang.
@@ -58,8 +72,8 @@ macro_rules! shares {
         const SHARES: &[&str] = &[$(stringify!($name)),*];
         $(#[test]
         fn $name() {
-            let seeds = if isolate::is_full() { SEEDS_DIRECT_FULL } else { SEEDS_DIRECT };
-            let own = (0..seeds).zip(SHARES.iter().cycle()).filter(|(_, share)| **share == stringify!($name));
+            let seeds = direct_seeds().filter(|seed| !TALLIED.contains(&Family::of(*seed)));
+            let own = seeds.zip(SHARES.iter().cycle()).filter(|(_, share)| **share == stringify!($name));
             sweep(own.map(|(seed, _)| seed), Mode::Direct, "direct");
         })*
     };
@@ -88,6 +102,16 @@ fn final_phases_alone() {
         })
         .unwrap();
     assert!(sum.is_good(), "{sum}");
+}
+
+/// Otherwise the report of a failure could show another run.
+#[test]
+fn a_replay_with_logs_gives_the_same_trace() {
+    for seed in [0, 8] {
+        let job = Job::Plan(Box::new(Plan::of_seed(seed, Mode::Direct)));
+        let [silent, logged] = [false, true].map(|lines| farm().run_one(job.clone(), lines).unwrap().hash);
+        assert_eq!(silent, logged, "seed {seed}");
+    }
 }
 
 /// Each is the plan of a bug that was found and mended.
@@ -182,31 +206,6 @@ fn a_store_that_does_not_sync_is_reported_and_shrinks_to_a_few_calls() {
     becomes_small(plan);
 }
 
-/// The last cell of each row is a link whose text stands on the linked page.
-#[test]
-fn every_excuse_quotes_the_manual() {
-    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
-    let excuses = fs::read_to_string(manual.join("simulation-excuses.md")).unwrap();
-    let table = excuses.lines().skip_while(|line| *line != "| Excuse | Allowed by |").skip(2);
-    let rows = Vec::from_iter(table.take_while(|line| !line.is_empty()));
-    assert!(!rows.is_empty());
-    for row in rows {
-        let (quotation, target) =
-            row.rsplit_once("| [\"").and_then(|(_, link)| link.split_once("\"](")).expect(row);
-        let page = target.split(['#', ')']).next().unwrap();
-        assert_ne!(page, "simulation-excuses.md");
-        assert!(plain_text(&fs::read_to_string(manual.join(page)).unwrap()).contains(quotation), "{row}");
-    }
-}
-
-/// Markdown on one line, without emphasis and the targets of links.
-fn plain_text(markdown: &str) -> String {
-    let mut parts = markdown.split("](");
-    let mut text = parts.next().unwrap().to_owned();
-    text.extend(parts.map(|part| part.split_once(')').unwrap().1));
-    Vec::from_iter(text.split_whitespace()).join(" ").replace(['[', '*'], "")
-}
-
 #[test]
 fn a_plan_without_phases_asks_for_what_it_says_and_no_more() {
     let fault = Fault::Burst { client: "c0".to_owned() };
@@ -273,6 +272,13 @@ fn bad_plans_are_refused_with_the_reason() {
         &Plan::of_seed(14, Mode::Direct).text().replace("\"bytes\":3000", "\"bytes\":3000000"),
         "`bytes`",
     );
+    let named = Plan::of_seed(35, Mode::Direct);
+    refused(
+        &named.text().replace("\"assume\"", "\"next_hour\"").replace("\"get\"", "\"next_hour\""),
+        "takes no `caller`",
+    );
+    let kill = PlannedFault { at_ms: 0, lasts_ms: 1, fault: Fault::KillAll };
+    refused(&Plan { faults: vec![kill], ..named }.text(), "cannot be retried");
     plan.nodes = 17;
     refused(&plan.text(), "17 nodes");
     plan.nodes = 3;

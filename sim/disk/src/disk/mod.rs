@@ -213,6 +213,17 @@ impl SimDisk {
         state.keep_power();
     }
 
+    /// Whether an operation may fail or stall now.
+    pub fn is_impaired(&self) -> bool {
+        let state = self.0.lock();
+        !state.faults.on.is_empty() || state.capacity.is_some() || state.stalled
+    }
+
+    /// How long the device takes; `None`: no time at all.
+    pub fn latency(&self) -> Option<Latency> {
+        self.0.lock().latency
+    }
+
     /// Bytes that fit; `None`: no limit.
     pub fn set_capacity(&self, bytes: Option<usize>) {
         self.0.lock().capacity = bytes;
