@@ -281,7 +281,7 @@ fn add_pairs(plan: &mut Plan) {
     }
 }
 
-/// Adds the family's next three procedures, in a random order.
+/// Adds the family's next three procedures. Its plans go through the list in turn.
 fn add_procedures(plan: &mut Plan, random: &mut Random) {
     add_ops(plan, &[Verb::Upkeep], 3, &[0], random);
     let procedures = upkeep::PROCEDURES.into_iter().cycle().skip(Family::rank_of(plan.seed) * plan.ops.len());
