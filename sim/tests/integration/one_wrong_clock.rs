@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast::{Code, Purge};
+use holdfast::{Code, Purge, ShareOptions};
 use sim::client::SimClient;
 use sim::{World, WorldOptions, scenario};
 
@@ -111,4 +111,16 @@ scenario!(of_two_that_are_up_dates_nothing, WorldOptions::default(), |world| {
         assert!(put(world, bucket).unwrap() < began + 600_000);
     }
     assert!(warnings(world).contains("has jumped"));
+});
+
+scenario!(does_not_prolong_a_share_link, WorldOptions::default(), |world| {
+    world.wait_whole();
+    let began = put(world, "plain").unwrap();
+    world.clock("n0").jump(86_400_000);
+    world.run_for(Duration::from_secs(5));
+    let options = ShareOptions::default().expires_in(Duration::from_secs(3_600));
+    let link = world.call("c0", async move |client| client.only("n0").share("plain", "new", options).await);
+    let link = link.unwrap();
+    assert!(link.created_unix_ms < began + 60_000);
+    assert_eq!(link.expires_unix_ms, Some(link.created_unix_ms + 3_600_000));
 });

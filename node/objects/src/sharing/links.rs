@@ -167,7 +167,8 @@ impl Shares {
             }
         }
         self.make_space(context, &table).await?;
-        let expires = (expires_in_s > 0).then(|| backend.ambient().unix_ms() + 1000 * expires_in_s);
+        let created_unix_ms = backend.clock(&name).stamp_unix_ms;
+        let expires = (expires_in_s > 0).then(|| created_unix_ms + 1000 * expires_in_s);
         let expires = Some(expires.unwrap_or(u64::MAX).min(principal.key_expires_unix_ms()))
             .filter(|at| *at < u64::MAX);
         // Without an authority, a link that was made while access was open opens nothing later.
@@ -191,7 +192,7 @@ impl Shares {
             image: view.image.to_query(),
             creator: principal.owner().unwrap_or_default().to_owned(),
             expires_unix_ms: expires.unwrap_or(0),
-            created_unix_ms: backend.clock(&name).stamp_unix_ms,
+            created_unix_ms,
             ..v1::Share::default()
         };
         if !table.insert(&StoredLink::new(share.clone(), rights)).await? {
