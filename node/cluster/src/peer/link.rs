@@ -156,7 +156,7 @@ impl State {
 pub struct LinkSignals {
     /// Started while a peer owes an answer: `Links::look` is to be called with its ticks.
     pub unanswered: Arc<Pulse>,
-    /// A peer that was not reached, was suspected or has restarted, answers.
+    /// A peer that was not reached, or was suspected, answers.
     pub recovered: Arc<Notify>,
 }
 
@@ -371,10 +371,7 @@ impl Shared {
         {
             let mut state = self.state.lock();
             state.outbox = Some(outbox);
-            // A peer may restart without ever being suspected.
-            if ![0, pong.life].contains(&std::mem::replace(&mut state.life, pong.life)) {
-                self.signals.recovered.notify_one();
-            }
+            state.life = pong.life;
             state.on_pong(pong, now);
             state.line = Line { moved, ..Line::default() };
             state.owing_since = now;
