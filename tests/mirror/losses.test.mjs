@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber } from "../harness/server.mjs";
@@ -111,5 +112,19 @@ describe("losses", { concurrency: 2 }, () => {
         await follower.stop();
       });
     }
+
+    await t.test("a follower that starts without its source counts the lag from the last pass", async (t) => {
+      t.after(() => a.program.status === undefined || a.start());
+      await mirrorOf("queue").pass();
+      const passedMs = performance.now();
+      await a.stop();
+      // Longer than a start takes, so that a lag from the start cannot pass for it.
+      await sleep(3000);
+      const downtimeS = (performance.now() - passedMs) / 1000;
+      const follower = await mirrorOf("queue").follow();
+      await follower.until("it reports the failure", () => /error/.test(follower.stderr));
+      assert((await follower.metric("lag_seconds", "")) >= downtimeS);
+      await follower.stop();
+    });
   });
 });

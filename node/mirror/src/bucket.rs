@@ -24,7 +24,9 @@ use crate::sides::Sides;
 const KEYS_MAX: usize = 128;
 /// One copies, one deletes, one verifies, and one is spare.
 const ROUNDS_MAX: usize = 4;
-/// A node sends a heartbeat every 10 s.
+/// A node sends a heartbeat every 10 s. After this silence it may hang, although the other nodes answer.
+const OVERDUE_MS: u64 = 10_000 + UNNOTICED_MS_MAX;
+/// After this silence the watch is opened again.
 const SILENT_MAX: Duration = Duration::from_secs(25);
 /// A node notices within this time that it no longer hears of changes.
 pub(crate) const UNNOTICED_MS_MAX: u64 = 3000;
@@ -94,7 +96,8 @@ impl Bucket {
     pub(crate) fn counts(&self, unheard_ms: Option<u64>) -> Counts {
         let mut pending_ms = self.pending.lock().oldest_ms();
         let deaf_since_ms = *self.deaf_since_ms.lock();
-        let unheard_ms = self.outage_since_ms.lock().or(unheard_ms);
+        let overdue_ms = self.overdue_since_ms().filter(|_| deaf_since_ms.is_none());
+        let unheard_ms = [*self.outage_since_ms.lock(), overdue_ms, unheard_ms].into_iter().flatten().min();
         // A change is older than its report. That matters once the source may be lost.
         if deaf_since_ms.or(unheard_ms).is_some() {
             pending_ms = pending_ms.map(|at| at.saturating_sub(UNNOTICED_MS_MAX));
@@ -106,6 +109,12 @@ impl Bucket {
             lag_ms = lag_ms.max(self.syncer.progress.horizon_age_ms().unwrap_or(0));
         }
         Counts { lag: Duration::from_millis(lag_ms), ..*self.syncer.counts.lock() }
+    }
+
+    /// Since when changes may have been missed, if the watch's heartbeat is overdue.
+    fn overdue_since_ms(&self) -> Option<u64> {
+        let heard_ms = self.began_ms.max(*self.heard_ms.lock());
+        (heard_ms + OVERDUE_MS < self.syncer.run.now_ms()).then(|| heard_ms.saturating_sub(UNNOTICED_MS_MAX))
     }
 
     /// The source answers again, after it has not since `since_ms`.
@@ -357,7 +366,10 @@ impl Bucket {
                     let mut backlog_ms = 0..0;
                     while let Ok(Some(Ok(keys))) = timeout(SILENT_MAX, changes.next()).await {
                         let (mut pending, now_ms) = (self.pending.lock(), run.now_ms());
-                        if let Some(since_ms) = self.outage_since_ms.lock().take() {
+                        let outage_since_ms = self.outage_since_ms.lock().take();
+                        if let Some(since_ms) =
+                            outage_since_ms.into_iter().chain(self.overdue_since_ms()).min()
+                        {
                             backlog_ms = since_ms..now_ms + UNNOTICED_MS_MAX;
                         }
                         let at_ms = if backlog_ms.contains(&now_ms) { backlog_ms.start } else { now_ms };

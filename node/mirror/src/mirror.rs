@@ -14,8 +14,9 @@ use tokio::time::sleep;
 use crate::adoption::Adoption;
 use crate::bucket::{Bucket, UNNOTICED_MS_MAX};
 use crate::error::{Error, Kind, Result};
+use crate::ledger::{Horizon, Ledger};
 use crate::report::{Counts, Observer};
-use crate::run::{Options, Pair, Run};
+use crate::run::{Options, Pair, Run, unix_ms};
 use crate::scope::{BUCKETS_MAX, sources, wanted_pairs};
 use crate::settings::Settings;
 use crate::store::Store;
@@ -33,6 +34,8 @@ pub struct Mirror {
     s3_standbys: Mutex<BTreeSet<String>>,
     /// Why a follower waits.
     halt: Mutex<Option<Error>>,
+    /// How far the target was behind when this run began. It is read only if a follower has to wait for its buckets.
+    backlog_ms: Mutex<Option<u64>>,
 }
 
 /// What the counts of the buckets do not show.
@@ -63,6 +66,7 @@ impl Mirror {
             left_out: Mutex::default(),
             s3_standbys: Mutex::default(),
             halt: Mutex::default(),
+            backlog_ms: Mutex::default(),
         };
         async move { mirror.start().await.map(|()| mirror) }.boxed()
     }
@@ -83,7 +87,8 @@ impl Mirror {
             self.left_out.lock().iter().map(|(pair, since_ms)| (pair.to.clone(), lagging(*since_ms))),
         );
         if counts.is_empty() && self.halt.lock().is_some() {
-            counts.push((String::new(), lagging(0)));
+            let lag = Duration::from_millis(now_ms + self.backlog_ms.lock().unwrap_or(0));
+            counts.push((String::new(), Counts { lag, ..Counts::default() }));
         }
         counts
     }
@@ -147,8 +152,34 @@ impl Mirror {
                 *self.halt.lock() = None;
                 Ok(())
             }
-            Err(error) => self.wait_for(error),
+            Err(error) => {
+                self.wait_for(error)?;
+                if self.buckets.lock().is_empty() && self.backlog_ms.lock().is_none() {
+                    // If the target is the side that is down, the next attempt asks again.
+                    *self.backlog_ms.lock() = self.read_backlog_ms().await.ok();
+                }
+                Ok(())
+            }
         }
+    }
+
+    /// How old the oldest horizon of the target's standbys was when this run began. It needs only the target.
+    async fn read_backlog_ms(&self) -> Result<u64> {
+        let Run { options, target, .. } = &*self.run;
+        let own = self.run.ask_target(String::new()).await?;
+        let now_unix_ms = if own.now_unix_ms > 0 { own.now_unix_ms } else { unix_ms() };
+        let began_unix_ms = now_unix_ms.saturating_sub(self.run.now_ms());
+        let mut names = Vec::from_iter(options.buckets.iter().map(|pair| pair.to.clone()));
+        if names.is_empty() {
+            names = target.buckets().await?;
+        }
+        let sources = target.sources(&names).await?;
+        let mut backlog_ms = 0;
+        for bucket in names.iter().filter(|name| sources.get(*name).is_some_and(|id| !id.is_empty())) {
+            let horizon: Horizon = Ledger { store: &**target, bucket }.read().await?;
+            backlog_ms = backlog_ms.max(horizon.unix_ms.map_or(0, |at| began_unix_ms.saturating_sub(at)));
+        }
+        Ok(backlog_ms)
     }
 
     /// Errors unless this is a follower, and the cause may pass.

@@ -84,7 +84,7 @@ pub(crate) struct Run {
     /// When the bytes so far have been paid for.
     paced_until: Mutex<Instant>,
     began: Instant,
-    /// The same moment by the source's clock.
+    /// When this run began, by the source's clock.
     began_unix_ms: Mutex<u64>,
 }
 
