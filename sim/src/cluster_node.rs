@@ -68,6 +68,8 @@ pub(crate) struct ProcessEnd {
     pub(crate) starts: u64,
     /// How often the disk had failed when the last one started.
     pub(crate) failures: u64,
+    /// The last one has come as far as serving clients.
+    pub(crate) has_served: bool,
     /// Asks the running one to stop.
     pub(crate) stop: CancellationToken,
     /// Hands the running one a changed secrets file.
@@ -98,12 +100,18 @@ pub(crate) fn secrets_of(generations: &[usize]) -> Secrets {
 }
 
 pub(crate) fn disk_keys() -> OperatorKeys {
-    OperatorKeys::parse(&"d".repeat(64)).expect("it is a key")
+    disk_keys_of(&[0])
+}
+
+/// The key file with the keys of these generations, of which the first is in use. There are two.
+pub(crate) fn disk_keys_of(generations: &[usize]) -> OperatorKeys {
+    let lines = Vec::from_iter(generations.iter().map(|generation| ["d", "e"][*generation].repeat(64)));
+    OperatorKeys::parse(&lines.join("\n")).expect("they are keys")
 }
 
 /// A folder as its node reads it. `None`: its key is lost.
 pub(crate) fn decrypted(disk: &SimDisk) -> Option<Arc<dyn Disk>> {
-    let keys = disk.files().iter().any(|file| KEY_FILES.contains(&&**file)).then(disk_keys);
+    let keys = disk.files().iter().any(|file| KEY_FILES.contains(&&**file)).then(|| disk_keys_of(&[0, 1]));
     node_encryption::open(disk.attach(), keys.as_ref()).ok()
 }
 
@@ -180,6 +188,7 @@ impl NodePlace {
             end.starts += 1;
             end.failures = self.disk.failures();
             end.ended = None;
+            end.has_served = false;
             end.stop = CancellationToken::new();
             (end.starts, end.stop.clone())
         };
@@ -200,7 +209,8 @@ impl NodePlace {
             if next { Arc::new(NextRegistry(registry)) } else { Arc::new(registry) };
         let host = Host::new(&self.settings, env.blocking);
         self.end.lock().secrets = host.secrets.clone();
-        let served = serve_on(host, env, registry, &self.settings, 1 << 30, stop).await;
+        let capacity = self.settings.capacity.expect("a simulated disk has no size to detect");
+        let served = serve_on(host, env, registry, &self.settings, capacity, stop).await;
         self.trace.line(format_args!("{}: the process ends: {served:?}", self.name));
         self.end.lock().ended = Some(served.map_err(|error| error.to_string()));
         self.fabric.want_driver();
@@ -249,8 +259,13 @@ impl Witness for Ear {
         self.oracle.sees_copied(layout, partitions);
     }
 
+    fn sees_confirmed(&self, layout: &Layout, partitions: &PartitionSet, age: Duration) {
+        self.oracle.sees_confirmed(layout, partitions, age);
+    }
+
     fn sees_apis(&self, [api, admin]: [Arc<dyn Any + Send + Sync>; 2]) {
         let (api, admin) = api.downcast().ok().zip(admin.downcast().ok()).expect("they are of these types");
+        self.place.end.lock().has_served = true;
         *self.place.apis.lock() = (Arc::downgrade(&api), Arc::downgrade(&admin));
     }
 
@@ -291,6 +306,7 @@ impl NodePlace {
         if let Some(process) = self.fabric.process(self.host) {
             process.freeze();
         }
+        self.end.lock().has_served = false;
         self.end.lock().ended = Some(Err("its disk has lost what it had acknowledged".to_owned()));
         self.fabric.want_driver();
     }

@@ -6,6 +6,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_core::ids::{NodeId, ObjectName, Partition};
 use holdfast_core::partition_set::PartitionSet;
@@ -184,6 +185,9 @@ pub trait Witness: Send + Sync + 'static {
 
     /// The node reports that it has copied these partitions, which move to it by this layout.
     fn sees_copied(&self, _layout: &Layout, _partitions: &PartitionSet) {}
+
+    /// Anti-entropy has found that the replica holds everything that was chosen in these partitions until `age` ago.
+    fn sees_confirmed(&self, _layout: &Layout, _partitions: &PartitionSet, _age: Duration) {}
 
     /// The node serves clients through this `ObjectApi` and `AdminApi`, which are types of a layer above.
     fn sees_apis(&self, _apis: [Arc<dyn Any + Send + Sync>; 2]) {}

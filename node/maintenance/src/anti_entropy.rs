@@ -241,14 +241,14 @@ impl AntiEntropy {
                 kept.insert(partition);
             }
         }
-        self.census.lock().confirm(began, &mine);
+        self.on_confirmed(&view, began, &mine);
         mine = &mine | &kept;
         let lacks_there = shared.iter().any(|(node, _)| match answers.get(node) {
             Some(told) => {
                 told.life != self.cluster.peers.life_of(*node)
                     || !(&view.held_by(*node) - &told.complete).is_empty()
             }
-            // Only a suspected peer starts a round when it is back. This one may have restarted too quickly for that.
+            // A suspected peer starts a round when it is back. Nothing would start one for a peer that only missed this question.
             None => self.cluster.peers.links.is_healthy(*node),
         });
         {
@@ -308,7 +308,7 @@ impl AntiEntropy {
         );
         rounds.refusals.on_fetched(is_refused);
         rounds.is_stuck = complete.is_empty();
-        self.census.lock().confirm(began, &complete.iter().copied().collect());
+        self.on_confirmed(view, began, &complete.iter().copied().collect());
         for partition in complete {
             rounds.different.remove(&partition);
             let digest = self.store.digest(partition);
@@ -320,6 +320,12 @@ impl AntiEntropy {
         }
         self.census.lock().complete = mine.clone();
         rounds.rests_until = Some(Instant::now() + RESTS * began.elapsed().min((pages + 1) * PAGE_TAKES_MAX));
+    }
+
+    /// A comparison that `began` then has found nothing missing in these partitions. `cluster wait` and `ok-to-stop` rely on that.
+    fn on_confirmed(&self, view: &ClusterView, began: Instant, partitions: &PartitionSet) {
+        self.cluster.witness().sees_confirmed(&view.layout, partitions, began.elapsed());
+        self.census.lock().confirm(began, partitions);
     }
 
     /// `None`: it does not answer.

@@ -1,10 +1,11 @@
-//! The oracle `health`: a status agrees with the processes, links and disks at the time when it is made.
+//! The oracle `health`: a status, and each verdict of anti-entropy, agrees with the processes, links and disks at the time when it is made.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast::ClusterStatus;
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
 
 use super::{Oracles, State, Violation};
@@ -48,6 +49,38 @@ impl Oracles {
             let violation = Violation { oracle: HEALTH, sentence, node: host.clone(), key: None, at: now() };
             state.violation.get_or_insert(violation);
         }
+    }
+
+    /// Checks anti-entropy's verdict that `host` holds everything that was chosen in these partitions until `age` ago.
+    pub(super) fn on_confirmed(&self, host: &str, layout: &Layout, partitions: &PartitionSet, age: Duration) {
+        let state = &mut *self.0.lock();
+        let replica = state.hosts.get(host).and_then(|host| state.replicas.get(&host.node?));
+        let Some(replica) = replica.filter(|replica| replica.known) else { return };
+        // A record that was chosen in the same instant may have come after the comparison began.
+        let began = now().saturating_sub(age + Duration::from_millis(1));
+        // The verdict on a partition that has moved meanwhile is of no use, and its records may be gone.
+        let Some(present) = state.configs.layout(state.hosts[host].layout) else { return };
+        let is_checked =
+            |at| partitions.contains(at) && present.partition(at).config == layout.partition(at).config;
+        let mut keys = state.keys.iter().filter(|(_, key)| is_checked(key.partition()));
+        let lacking = keys.find_map(|(name, key)| {
+            let config = layout.partition(key.partition()).config;
+            let chosen = key.chosen_by(began).filter(|chosen| chosen.term.config <= config)?;
+            (replica.held(name) < chosen).then_some((name, chosen))
+        });
+        fire("comparison-checked", 1);
+        let passes =
+            Excuse::AcceptedLoss.passes(Check { holds: lacking.is_none(), is_excused: state.accepts_loss });
+        let Some((name, chosen)) = lacking.filter(|_| !passes) else { return };
+        let sentence = format!("{name}: {host} finds its partition in sync, and lacks {chosen:?}");
+        let violation = Violation {
+            oracle: HEALTH,
+            sentence: state.with_names(&sentence),
+            node: host.to_owned(),
+            key: Some(name.to_string()),
+            at: now(),
+        };
+        state.violation.get_or_insert(violation);
     }
 }
 

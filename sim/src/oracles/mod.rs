@@ -38,12 +38,12 @@ mod usage;
 mod versions;
 mod writes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
+use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition, SYSTEM_BUCKET};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
 use holdfast_core::record::{Object, Record};
@@ -130,6 +130,8 @@ struct State {
     configs: Configs,
     terms: BTreeMap<Partition, Terms>,
     keys: BTreeMap<ObjectName, Key>,
+    /// Where the settings and other system records are that nodes have read or written.
+    system_partitions: BTreeSet<Partition>,
     violation: Option<Violation>,
     /// An operator goes on without what is lost.
     accepts_loss: bool,
@@ -151,6 +153,8 @@ struct Host {
     misreads: bool,
     /// And the node came back without some of it, or so that nobody can tell.
     has_forgotten: bool,
+    /// The partitions in which its store knows of lost records, and has not refilled them.
+    refilling: PartitionSet,
 }
 
 impl Oracles {
@@ -254,12 +258,18 @@ impl Witness for OfNode {
         }
     }
 
+    fn sees_confirmed(&self, layout: &Layout, partitions: &PartitionSet, age: Duration) {
+        self.oracles.on_confirmed(&self.host, layout, partitions, age);
+    }
+
     fn sees(&self, fact: Fact<'_>) {
         let state = &mut *self.oracles.0.lock();
         if state.violation.is_some() {
             return;
         }
         state.facts += 1;
+        let system_key = key_of(&fact).filter(|name| name.bucket.as_str() == SYSTEM_BUCKET);
+        state.system_partitions.extend(system_key.map(ObjectName::partition));
         if let Err(Wrong { oracle, sentence }) = state.check(&self.host, fact) {
             let key = key_of(&fact).map(ToString::to_string);
             let node = self.host.clone();
@@ -348,7 +358,12 @@ impl State {
             }
             Fact::Forgot { name } => self.on_forgot(me, name),
             Fact::Purged { name, ballot, config } => self.on_purged(me, name, ballot, config),
-            Fact::Refilled { partitions } => self.on_refilled(me, layout, partitions),
+            Fact::Refilled { partitions } => {
+                self.hosts
+                    .entry(host.to_owned())
+                    .and_modify(|host| host.refilling = &host.refilling - partitions);
+                self.on_refilled(me, layout, partitions)
+            }
             Fact::Told { name, ballot } => self.replicas.entry(me).or_default().on_told(name, ballot),
             Fact::StoodBy { name, term } => {
                 let replica = self.replicas.entry(me).or_default();
@@ -475,6 +490,7 @@ impl State {
         // It may come back with an older one, but not with one that is older than its promises.
         let layout = std::mem::take(&mut host.layout);
         host.lives += 1;
+        host.refilling = lost.map(|lost| lost.partitions.clone()).unwrap_or_default();
         let replica = self.replicas.entry(node).or_default();
         let is_voter = |partition| self.configs.is_voter(layout, partition, node);
         // It dropped them, and its process ended before it said so.

@@ -34,6 +34,23 @@ impl Oracles {
         *state = State { violation: state.violation.take(), ..earlier.0.lock().clone() };
     }
 
+    /// Whether the node on `host` could not read all its records at its start, and has not refilled them.
+    pub(crate) fn is_refilling(&self, host: &str) -> bool {
+        let state = self.0.lock();
+        let Some(host) = state.hosts.get(host) else { return false };
+        let is_unread = host.node.and_then(|node| state.replicas.get(&node)).is_some_and(|it| !it.known);
+        is_unread || !host.refilling.is_empty()
+    }
+
+    /// The partitions of the system's own records so far. Which they are may depend on a secret.
+    pub(crate) fn system_partitions(&self) -> Vec<Partition> {
+        Vec::from_iter(self.0.lock().system_partitions.iter().copied())
+    }
+
+    pub(crate) fn end_accepted_loss(&self) {
+        self.0.lock().accepts_loss = false;
+    }
+
     /// The version of the oldest layout that some node counts by; 0: some node has none yet.
     pub fn oldest_layout(&self) -> u64 {
         self.0.lock().hosts.values().map(|host| host.layout.0).min().unwrap_or(0)
@@ -42,6 +59,11 @@ impl Oracles {
     /// And of the newest that any has ever counted by.
     pub fn newest_layout(&self) -> u64 {
         self.0.lock().configs.newest()
+    }
+
+    /// The hosts on which a node has run.
+    pub(crate) fn hosts(&self) -> Vec<String> {
+        self.0.lock().hosts.keys().cloned().collect()
     }
 
     /// Where a node lives. `None`: its disk is gone.
