@@ -1,9 +1,9 @@
-//! The oracle `available`: a call may fail only if its own key lacked a quorum while it ran. Faults elsewhere excuse nothing.
+//! The oracle `available`: a call may fail only if its own key, or the settings that it needs, lacked a quorum while it ran. Faults elsewhere excuse nothing.
 //!
 //! Calls are noted as they end, and judged after the run, when all layouts are known.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast::Code;
@@ -131,12 +131,19 @@ pub(crate) fn on_pinned(node: &str) {
 pub(crate) fn check(world: &World, plan: &Plan) -> Result<(), String> {
     let ops = world.history().ops();
     let nodes = world.nodes();
+    // Purging a tombstone also forgets its operations, for the whole partition. In production those are long over by then.
+    let expires_early = Duration::from_millis(plan.upload_expiry_ms) < CLOCK_SKEW;
+    let purged = world.purged_keys().into_iter().filter(|_| expires_early);
+    let early_purges = BTreeSet::from_iter(purged.map(|key| partition_of(&key)));
     let mut voters = BTreeMap::new();
     for call in CALLS.take() {
-        // Writes and access checks also need the settings, whose partition may be a secret.
-        let own = call.key.as_deref().filter(|_| !call.is_write && !plan.enforced).map(partition_of);
-        let groups = voters.entry((call.layout_version, own)).or_insert_with(|| {
-            let partitions = own.map_or_else(|| Vec::from_iter(Partition::all()), |own| vec![own]);
+        let own = call.key.as_deref().map(partition_of);
+        let needs_settings = call.is_write || plan.enforced;
+        let groups = voters.entry((call.layout_version, own, needs_settings)).or_insert_with(|| {
+            let mut partitions = own.map_or_else(|| Vec::from_iter(Partition::all()), |own| vec![own]);
+            if needs_settings {
+                partitions.extend(world.system_partitions());
+            }
             world.voters_since(call.layout_version, &partitions).unwrap_or_default()
         });
         let excuse = if !call.had_quorum(&nodes, groups) {
@@ -144,7 +151,7 @@ pub(crate) fn check(world: &World, plan: &Plan) -> Result<(), String> {
         } else if plan.timeout_ms < TIMEOUT_MS_MIN && call.key.is_some() {
             Some(Excuse::ShortDeadline)
         } else {
-            call.may_be_forgotten(&ops).then_some(Excuse::ForgottenOutcome)
+            call.may_be_forgotten(&ops, &early_purges).then_some(Excuse::ForgottenOutcome)
         };
         let holds = call.failure.is_none();
         if !excuse.map_or(holds, |excuse| excuse.passes(Check { holds, is_excused: true })) {
@@ -183,14 +190,19 @@ impl Call {
         })
     }
 
-    fn may_be_forgotten(&self, ops: &[Op]) -> bool {
-        let span = self.span.with_lead(CLOCK_SKEW);
-        let is_rival = |op: &&Op| {
-            let own = Span { began: op.began, ended: op.ended.unwrap_or(Duration::MAX) };
-            Some(&op.key) == self.key.as_ref() && op.action != Action::Read && own.overlaps(span)
-        };
+    fn may_be_forgotten(&self, ops: &[Op], early_purges: &BTreeSet<Partition>) -> bool {
         let has_other_failure = self.failure.as_ref().is_some_and(|(code, _)| *code != Code::OutcomeUnknown);
-        self.is_write && !has_other_failure && ops.iter().filter(is_rival).count() > REMEMBERED
+        let Some(key) = self.key.as_ref().filter(|_| self.is_write && !has_other_failure) else {
+            return false;
+        };
+        let writes = || ops.iter().filter(|op| op.key == *key && op.action != Action::Read);
+        let span_of = |op: &Op| Span { began: op.began, ended: op.ended.unwrap_or(Duration::MAX) };
+        // The call may repeat the op id of an earlier one, as part of the same operation.
+        let own = writes().filter(|op| op.client == self.client && span_of(op).overlaps(self.span));
+        let began = own.map(|op| op.began).fold(self.span.began, Duration::min);
+        let span = Span { began, ..self.span }.with_lead(CLOCK_SKEW);
+        let rivals = writes().filter(|op| span_of(op).overlaps(span));
+        rivals.count() > REMEMBERED || early_purges.contains(&partition_of(key))
     }
 }
 

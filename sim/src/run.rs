@@ -209,6 +209,7 @@ impl<'p> Run<'p> {
         }
         self.at_rest()?;
         self.replicas_are_equal()?;
+        self.next_write_is_replicated()?;
         self.actors.check(&mut self.world)?;
         self.actors.check_events(&mut self.world)?;
         self.is_lawful()?;

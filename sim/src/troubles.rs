@@ -24,7 +24,7 @@ pub(crate) enum Trouble {
     Frozen(Host),
     /// The host's process is stopping, its disk fails or is slow, or one of its calls was disturbed.
     Impaired(Host),
-    /// The node's disk has corrupted data or failed a read.
+    /// The node's disk has corrupted data, or has failed a read that the node has not yet made up for.
     Corrupt(Host),
     /// No packet gets from one host to the other.
     Cut {

@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+use holdfast::Condition;
 use tokio::time::Instant;
 
 use super::{Failure, Run, SWEPT_WITHIN};
+use crate::availability::SETTLES_WITHIN;
 use crate::cluster_node::Door;
 use crate::excuses::{Check, Deadline, Excuse};
 use crate::finale::LastAct;
+use crate::played::plays;
 use crate::troubles::{self, Span};
-use crate::workload::PlannedOp;
+use crate::workload::{PlannedOp, key_name};
 
 /// Without a fault, every replica gets each write without anti-entropy.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(3);
@@ -58,9 +61,24 @@ impl Run<'_> {
 
     /// Nobody reads or writes: what a replica has missed comes all the same.
     pub(super) fn replicas_are_equal(&mut self) -> Result<(), Failure> {
+        let since = self.times.safety.max(self.world.now().saturating_sub(EQUAL_WITHIN));
+        self.await_equal_replicas(Span::since(since))
+    }
+
+    /// Once the replicas are equal, a new write reaches all of them without anti-entropy.
+    pub(super) fn next_write_is_replicated(&mut self) -> Result<(), Failure> {
+        if !self.world.must_serve() || !plays("healing: a write for all replicas".to_owned()) {
+            return Ok(());
+        }
         let began = self.world.now();
-        let is_excused =
-            troubles::any_during(Span::since(self.times.safety.max(began.saturating_sub(EQUAL_WITHIN))));
+        drop(self.world.call("c0", async |client| client.put(&key_name(0), Condition::Always, 0).await));
+        self.await_equal_replicas(Span::since(began).with_lead(SETTLES_WITHIN))
+    }
+
+    /// A fault during `excusing` may have made a replica miss a write.
+    fn await_equal_replicas(&mut self, excusing: Span) -> Result<(), Failure> {
+        let began = self.world.now();
+        let is_excused = troubles::any_during(excusing);
         let deadline = Deadline {
             prompt: REPLICATED_WITHIN,
             late: EQUAL_WITHIN,
@@ -100,7 +118,11 @@ impl Run<'_> {
     pub(super) fn scrub_ends(&mut self) -> Result<(), Failure> {
         let has_damage = self.world.sound_nodes() != self.world.nodes();
         let is_drawn = has_damage || self.random.fork("scrub").one_in(4);
-        if !is_drawn || self.world.has_lost_node() || self.world.who_says_whole().is_none() {
+        if is_drawn && self.world.has_lost_node() {
+            Excuse::LostNode.skips_check();
+            return Ok(());
+        }
+        if !is_drawn || self.world.who_says_whole().is_none() {
             return Ok(());
         }
         let told = self.world.call("c0", async |client| {

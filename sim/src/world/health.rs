@@ -149,6 +149,10 @@ impl World {
         self.voters_since(self.oracles.oldest_layout(), partitions)
     }
 
+    pub(crate) fn system_partitions(&self) -> Vec<Partition> {
+        self.oracles.system_partitions()
+    }
+
     /// The groups of voters of these partitions, in all layouts from a version on.
     pub(crate) fn voters_since(&self, version: u64, partitions: &[Partition]) -> Option<Vec<Vec<String>>> {
         let layout = self.layout()?;
@@ -232,10 +236,12 @@ impl World {
         if self.has_lost_node() { self.sound_nodes() } else { self.nodes() }
     }
 
-    /// Whether a node is beyond repair: its disk has destroyed data, and it has ended, or too few replicas are left to restore that.
+    /// Whether a node is beyond repair: its disk has destroyed data, and it cannot start, or too few replicas are left to restore that.
     pub(crate) fn has_lost_node(&self) -> bool {
-        let is_lost =
-            |place: &NodePlace| place.disk.has_destroyed() && matches!(place.end.lock().ended, Some(Err(_)));
+        let is_lost = |place: &NodePlace| {
+            let end = place.end.lock();
+            place.disk.has_destroyed() && matches!(end.ended, Some(Err(_))) && !end.has_served
+        };
         self.nodes.values().any(is_lost) || self.is_hopeless()
     }
 

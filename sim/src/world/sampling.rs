@@ -1,9 +1,13 @@
 //! Samples what is wrong in a world, for [`crate::troubles`].
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::{REGISTRY, World};
-use crate::troubles::{self, Host, Trouble};
+use crate::troubles::{self, Host, Span, Trouble};
+
+/// Once its disk reads again, a running node has repaired or reread what it took for corrupt within this time.
+const REPAIRED_WITHIN: Duration = Duration::from_secs(5);
 
 impl World {
     /// Called before time passes. Faults begin and end only in between.
@@ -24,7 +28,11 @@ impl World {
             if place.disk.is_impaired() || is_slowed || place.end.lock().stop.is_cancelled() {
                 current.insert(Trouble::Impaired(name()));
             }
-            if place.disk.has_destroyed() || place.disk.has_misread() {
+            let was_impaired =
+                || troubles::during(Span::last(REPAIRED_WITHIN)).contains(&Trouble::Impaired(name()));
+            let has_unread_data =
+                place.disk.has_misread() && (was_impaired() || place.oracles.is_refilling(&place.name));
+            if place.disk.has_destroyed() || has_unread_data {
                 current.insert(Trouble::Corrupt(name()));
             }
         }
