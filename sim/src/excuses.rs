@@ -63,6 +63,8 @@ pub enum Excuse {
     LaggingReplica,
     /// A mirror may not have noticed an outage yet.
     UnnoticedOutage,
+    /// A mirror may not have noticed yet that the node of its watch is silent.
+    SilentWatchNode,
     /// A mirror cannot know the age of a change from before its start.
     UnknownBacklog,
     /// A request of a killed or failed mirror may land late.

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use holdfast::{Client, Condition, Error, GetOptions, ImportedSetting, VersionInfo};
+use holdfast::{Client, Condition, Error, GetOptions, ImportedSetting, MirrorCalls, VersionInfo};
 use holdfast_core::head::Head;
 use holdfast_core::ids::{ObjectName, SYSTEM_BUCKET};
 use holdfast_core::system_table::SystemTable;
@@ -24,7 +24,7 @@ use crate::excuses::{Check, Deadline, Excuse};
 use crate::fired::{fire, fired};
 use crate::hooks::now;
 use crate::oracles::MIRRORED;
-use crate::troubles::{self, Span};
+use crate::troubles::{self, Span, Trouble};
 use crate::world::World;
 
 /// A mirror pauses for up to 30 s after a failure, and notices a dead watch after 25 s.
@@ -36,6 +36,8 @@ const LAG_POLL: Duration = Duration::from_millis(250);
 const HEARD_WITHIN: Duration = Duration::from_millis(1_500);
 /// The manual gives a mirror this long to notice an outage.
 const NOTICED_WITHIN: Duration = Duration::from_secs(3);
+/// And this long to notice that only the node of its watch is silent.
+const SILENCE_NOTICED_WITHIN: Duration = Duration::from_secs(13);
 
 #[derive(Default)]
 pub(super) struct Mirrors {
@@ -125,10 +127,7 @@ impl Mirrors {
 
     /// Answers why it has ended, which it must not.
     async fn follow(&self, client: &SimClient) -> String {
-        let side = |client: Client| -> Box<dyn Store> {
-            client.set_token(ADMIN_KEY).expect("it is plain text");
-            Box::new(Cluster::new(client, false))
-        };
+        let side = || -> Box<dyn Store> { Box::new(Cluster::new(as_mirror(client), false)) };
         let options = Options {
             buckets: buckets(),
             max_deletes: Some(10_000),
@@ -138,8 +137,9 @@ impl Mirrors {
         };
         let observer = || Traced { has_strays: self.has_strays.clone() };
         loop {
-            let sides = [side(client.streaming()), side(client.streaming())];
+            let sides = [side(), side()];
             let with_horizon = with_horizon(client).await;
+            fire("mirror-with-horizon", with_horizon.len() as u64);
             match Mirror::begin(sides, options.clone(), Box::new(observer())).await {
                 Err(error) if error.kind == Kind::Conflict => {
                     return format!("the mirror does not begin: {}", error.message);
@@ -171,6 +171,9 @@ impl Mirrors {
                 let knows_backlog = with_horizon.contains(&bucket) && !has_clock_faults();
                 let is_right = if lag >= now() - began && !knows_backlog {
                     Excuse::UnknownBacklog.passes(Check { holds, is_excused: true })
+                } else if has_silent_node(client, lag) {
+                    let is_excused = uncopied(HEARD_WITHIN + SILENCE_NOTICED_WITHIN).is_none();
+                    Excuse::SilentWatchNode.passes(Check { holds, is_excused })
                 } else {
                     let has_outage = troubles::any_during(Span::last(lag + HEARD_WITHIN + NOTICED_WITHIN));
                     let is_excused = has_outage && uncopied(HEARD_WITHIN + NOTICED_WITHIN).is_none();
@@ -189,20 +192,43 @@ impl Mirrors {
     }
 }
 
-/// The targets for which an earlier mirror has stored a time at which they had every change.
+/// A new client that may do what a mirror does.
+fn as_mirror(client: &SimClient) -> Client {
+    let client = client.streaming();
+    client.set_token(ADMIN_KEY).expect("it is plain text");
+    // This marks the client's requests as a mirror's, which may read the system's rows.
+    MirrorCalls::new(&client);
+    client
+}
+
+/// The targets for which a mirror has stored a time at which they had every change.
 async fn with_horizon(client: &SimClient) -> Vec<String> {
-    let reader = client.streaming();
-    reader.set_token(ADMIN_KEY).expect("it is plain text");
+    let reader = as_mirror(client);
     let mut targets = Vec::new();
     for Pair { to, .. } in buckets() {
         let key = SystemTable::MIRRORS.key(&format!("horizon/{to}"));
         let Ok(row) = reader.get(SYSTEM_BUCKET, &key, GetOptions::default()).await else { continue };
         if serde_json::from_slice::<serde_json::Value>(&row.body).is_ok_and(|row| row["unix_ms"].is_u64()) {
-            fire("mirror-with-horizon", 1);
             targets.push(to);
         }
     }
     targets
+}
+
+/// Whether a node that may serve the watch has been silent towards `client`, for all that a report of this `lag` can know.
+/// An outage of all nodes does not count, since the mirror notices that sooner.
+fn has_silent_node(client: &SimClient, lag: Duration) -> bool {
+    let nodes = client.oracles().hosts();
+    let cut = |node: &String| Trouble::Cut { from: node.as_str().into(), to: client.name().into() };
+    let latest = troubles::during(Span::last(lag + HEARD_WITHIN + NOTICED_WITHIN));
+    if nodes.iter().all(|node| latest.contains(&cut(node))) {
+        return false;
+    }
+    let troubles = troubles::during(Span::last(lag + HEARD_WITHIN + SILENCE_NOTICED_WITHIN));
+    let silences = |node: &String| {
+        [cut(node), Trouble::Frozen(node.as_str().into()), Trouble::Down(node.as_str().into())]
+    };
+    nodes.iter().flat_map(silences).any(|silence| troubles.contains(&silence))
 }
 
 fn has_clock_faults() -> bool {
@@ -212,25 +238,57 @@ fn has_clock_faults() -> bool {
 /// Cuts all clients off, and has a node write to the source meanwhile. The mirror's lag must show that it may have missed this.
 pub(super) fn write_during_outage(world: &mut World) {
     let mut random = world.random("outage of the mirror");
-    let sound = world.sound_nodes();
-    let door = world.doors().into_iter().find(|door| door.0.name == sound[0]).expect("every node has one");
     world.clients().iter().for_each(|client| world.isolate(client, &[]));
     world.run_for(random.log_ms(1, 4_000));
+    write_past_the_mirror(world, "late");
+    world.run_for(HEARD_WITHIN + NOTICED_WITHIN + random.log_ms(500, 8_000));
+    world.clients().iter().for_each(|client| world.rejoin(client));
+}
+
+/// Cuts all clients off from one node, which may serve the watch, and writes to the source. The lag must show that soon.
+pub(super) fn write_beside_a_silent_node(world: &mut World) {
+    let node = world.random("silent node").pick(&world.nodes());
+    world.clients().iter().for_each(|client| world.cut(client, &node));
+    write_past_the_mirror(world, "unwatched");
+    world.run_for(HEARD_WITHIN + SILENCE_NOTICED_WITHIN + Duration::from_secs(2));
+    world.clients().iter().for_each(|client| world.heal(client, &node));
+}
+
+/// Kills the mirror once it has stored its horizons, and writes to the source. The next mirror's lag must cover this write from its start.
+pub(super) fn write_during_downtime(world: &mut World, mirrors: &Mirrors) -> Result<(), String> {
+    world.call("c0", async |client| {
+        let deadline = now() + PROMPT_WITHIN;
+        while with_horizon(&client).await.len() < buckets().len() {
+            if now() > deadline {
+                return Err(format!(
+                    "both sides are equal, and no horizon is stored after {PROMPT_WITHIN:?}"
+                ));
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        Ok(())
+    })?;
+    mirrors.end();
+    write_past_the_mirror(world, "later");
+    let downtime = HEARD_WITHIN + NOTICED_WITHIN + world.random("downtime of the mirror").log_ms(500, 4_000);
+    world.run_for(downtime);
+    Ok(())
+}
+
+/// Has a node write to the source, without any client.
+fn write_past_the_mirror(world: &mut World, key: &'static str) {
+    let sound = world.sound_nodes();
+    let door = world.doors().into_iter().find(|door| door.0.name == sound[0]).expect("every node has one");
     world.call("c0", async move |_| {
         let Ok((api, _)) = door.apis() else { return };
-        let put = StreamedPut::new(
-            ObjectName::new(KEYS[0].0, "late").expect("it is plain"),
-            Condition::Always,
-            Head::default(),
-        );
+        let name = ObjectName::new(KEYS[0].0, key).expect("it is plain");
+        let put = StreamedPut::new(name, Condition::Always, Head::default());
         let write = async move {
             let context = RequestContext::new(Principal::default());
-            api.put_body(&context, put, NewBody::Whole("late".into()), &Trailer::default).await.is_ok()
+            api.put_body(&context, put, NewBody::Whole(key.into()), &Trailer::default).await.is_ok()
         };
         fire("written-past-the-mirror", door.run(Box::pin(write)).await.unwrap_or(false).into());
     });
-    world.run_for(HEARD_WITHIN + NOTICED_WITHIN + random.log_ms(500, 8_000));
-    world.clients().iter().for_each(|client| world.rejoin(client));
 }
 
 fn buckets() -> Vec<Pair> {

@@ -326,20 +326,29 @@ impl Actors {
     }
 
     fn check_mirror(self: &Arc<Self>, world: &mut World) -> Result<(), Failure> {
-        let mut checked = Ok(());
-        if self.mirrors.has_begun() && world.must_serve() {
-            checked = self.converge_mirror(world);
-            if checked.is_ok()
-                && self.mirrors.is_running()
-                && played::plays("healing: an outage of the mirror".to_owned())
-            {
-                mirror::write_during_outage(world);
-                checked = self.converge_mirror(world);
-            }
-        }
+        let is_due = self.mirrors.has_begun() && world.must_serve();
+        let checked = if is_due { self.drill_mirror(world) } else { Ok(()) };
         self.mirrors.end();
         self.violation().map_or(Ok(()), Err)?;
         checked.map_err(|sentence| Failure::of_oracle("mirror", sentence))
+    }
+
+    /// The mirror must catch up after the run's faults, after an outage, after one node's silence, and after its own downtime.
+    fn drill_mirror(self: &Arc<Self>, world: &mut World) -> Result<(), String> {
+        self.converge_mirror(world)?;
+        if self.mirrors.is_running() && played::plays("healing: an outage of the mirror".to_owned()) {
+            mirror::write_during_outage(world);
+            self.converge_mirror(world)?;
+        }
+        if self.mirrors.is_running() && played::plays("healing: a silent node of the mirror".to_owned()) {
+            mirror::write_beside_a_silent_node(world);
+            self.converge_mirror(world)?;
+        }
+        if self.mirrors.is_running() && played::plays("healing: a restart of the mirror".to_owned()) {
+            mirror::write_during_downtime(world, &self.mirrors)?;
+            self.converge_mirror(world)?;
+        }
+        Ok(())
     }
 
     fn converge_mirror(self: &Arc<Self>, world: &mut World) -> Result<(), String> {
