@@ -112,9 +112,9 @@ impl Upkeep<'_> {
         })
     }
 
-    /// Covers every layout so far.
+    /// Covers every layout so far, except those in which an operator let replicas share a zone.
     pub(super) fn check_spread(&self) -> Checked {
-        for layout in self.world.layouts_since(0) {
+        for layout in self.world.layouts_since(self.spread_since) {
             for place in &layout.partitions {
                 let zones = BTreeSet::from_iter(place.goal().iter().map(|node| &layout.nodes[node].zone));
                 ensure(zones.len() == place.goal().len(), "repair", || {

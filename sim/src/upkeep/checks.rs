@@ -25,6 +25,8 @@ pub(super) enum Question {
     /// `ok-to-stop`, or without nodes `cluster wait`.
     Check,
     Maintenance,
+    /// `maintenance --end`.
+    EndMaintenance,
 }
 
 impl Upkeep<'_> {
@@ -53,12 +55,29 @@ impl Upkeep<'_> {
         self.stop(&allowed)
     }
 
+    /// A machine's maintenance keeps a second one from stopping, until it is called off.
+    pub(super) fn end_maintenance(&mut self) -> Checked {
+        let at = self.random.index(self.machines.len());
+        let first = self.machines[at].clone();
+        let second = self.machines[(at + 1) % self.machines.len()].clone();
+        self.expect_yes(Question::Maintenance, &first)?;
+        let job = self.begin(Question::Maintenance, &second, PATIENCE);
+        ensure(self.world.wait(job).is_err(), "stop", || format!("{first:?} and {second:?} may both stop"))?;
+        self.expect_yes(Question::EndMaintenance, &first)?;
+        self.expect_yes(Question::Maintenance, &second)?;
+        self.stop(&second)
+    }
+
+    fn expect_yes(&mut self, question: Question, nodes: &[String]) -> Checked {
+        let job = self.begin(question, nodes, PATIENCE);
+        self.world.wait(job).map_err(|reasons| Failure::of_oracle("stuck", reasons))
+    }
+
     /// A second operator asks a machine by whose clock the first one's maintenance is over.
     pub(super) fn ask_by_wrong_clock(&mut self) -> Checked {
         self.recover()?;
         let mut allowed = self.any_machine();
-        let job = self.begin(Question::Maintenance, &allowed, PATIENCE);
-        self.world.wait(job).map_err(|reasons| Failure::of_oracle("stuck", reasons))?;
+        self.expect_yes(Question::Maintenance, &allowed)?;
         let wrong = self.any_machine();
         // The nodes tolerate the first skew, and not the second.
         let ahead_ms = self.random.pick(&[MAINTENANCE_MS + 60_000, 12 * MAINTENANCE_MS]).cast_signed();
@@ -165,8 +184,9 @@ impl Question {
                 let (_, status) = client.wire_status(Some(check)).await?;
                 Ok(status.check.expect("these nodes check"))
             }
-            Self::Maintenance => {
-                let maintenance = Some(MaintenanceChange { check: Some(check), duration_ms: MAINTENANCE_MS });
+            Self::Maintenance | Self::EndMaintenance => {
+                let duration_ms = if matches!(self, Self::Maintenance) { MAINTENANCE_MS } else { 0 };
+                let maintenance = Some(MaintenanceChange { check: Some(check), duration_ms });
                 client.announce(ChangeLayoutRequest { maintenance, ..Default::default() }).await
             }
         }

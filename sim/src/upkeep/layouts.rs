@@ -9,11 +9,11 @@ use super::{Checked, Upkeep, ensure};
 use crate::cluster_node::secrets_of;
 use crate::run::Failure;
 
-const PROCEDURE: &str = "procedure";
+pub(super) const PROCEDURE: &str = "procedure";
 const MOVED_WITHIN: Duration = Duration::from_secs(90);
 /// Longer than a lease, and than a registration.
-const ACCEPTED_WITHIN: Duration = Duration::from_secs(15);
-const POLL: Duration = Duration::from_millis(500);
+pub(super) const ACCEPTED_WITHIN: Duration = Duration::from_secs(15);
+pub(super) const POLL: Duration = Duration::from_millis(500);
 
 impl Upkeep<'_> {
     /// Drains a machine, switches it off when the status says so, and takes it back.
@@ -21,9 +21,14 @@ impl Upkeep<'_> {
         let machine = self.any_machine();
         let drain = LayoutChange { drain: self.ids(&machine), ..LayoutChange::default() };
         let stale = Some(self.layout().version + 1);
-        self.expect_refusal(&LayoutChange { layout_version: stale, ..drain.clone() })?;
-        let all_but_two = self.ids(&self.machines[2..].concat());
-        self.expect_refusal(&LayoutChange { drain: all_but_two, ..LayoutChange::default() })?;
+        self.expect_refusal(&LayoutChange { layout_version: stale, ..drain.clone() }, "plan again")?;
+        let all_but_two =
+            LayoutChange { drain: self.ids(&self.machines[2..].concat()), ..LayoutChange::default() };
+        let has_enough_disks = self.machines[..2].concat().len() >= 3;
+        self.expect_refusal(
+            &all_but_two,
+            if has_enough_disks { "--share-zones" } else { "after this drain" },
+        )?;
         let plan = self.apply(drain.clone())?;
         self.interrupt();
         self.follow(&plan)?;
@@ -56,7 +61,10 @@ impl Upkeep<'_> {
     /// Changes the replication factor, and then back to three.
     pub(super) fn replicate(&mut self) -> Checked {
         let too_many = Some(self.world.nodes().len() as u8 + 1);
-        self.expect_refusal(&LayoutChange { replication: too_many, ..LayoutChange::default() })?;
+        self.expect_refusal(
+            &LayoutChange { replication: too_many, ..LayoutChange::default() },
+            "replication factor",
+        )?;
         for copies in [self.random.pick(&[2, 4]), 3] {
             let plan = self.apply(LayoutChange { replication: Some(copies), ..LayoutChange::default() })?;
             self.interrupt();
@@ -91,7 +99,7 @@ impl Upkeep<'_> {
     pub(super) fn lose_disk(&mut self) -> Checked {
         let disk = self.random.pick(&self.world.nodes());
         let lost = LayoutChange { lost: self.ids(std::slice::from_ref(&disk)), ..LayoutChange::default() };
-        self.expect_refusal(&lost)?;
+        self.expect_refusal(&lost, "is not lost")?;
         self.world.replace_disk(&disk);
         self.write();
         let plan = self.retry(&lost)?;
@@ -103,13 +111,38 @@ impl Upkeep<'_> {
         self.recover()
     }
 
+    /// Declares two disks of different machines lost. The third replica was in sync, so every write must survive.
+    pub(super) fn lose_majority(&mut self) -> Checked {
+        let first = self.random.index(self.machines.len());
+        let disks =
+            [first, (first + 1) % self.machines.len()].map(|machine| self.machines[machine][0].clone());
+        let lost = LayoutChange { lost: self.ids(&disks), ..LayoutChange::default() };
+        disks.iter().for_each(|disk| self.world.replace_disk(disk));
+        let preview = self.retry(&LayoutChange { dry_run: true, ..lost.clone() })?;
+        ensure(preview.outdated > 0 && preview.gone == 0, PROCEDURE, || {
+            format!("two lost disks are previewed as {preview:?}")
+        })?;
+        self.expect_refusal(
+            &LayoutChange { lost: lost.lost[..1].to_vec(), ..lost.clone() },
+            "declare it lost too",
+        )?;
+        self.world.accept_loss();
+        let plan = self.retry(&lost)?;
+        ensure(plan.outdated == preview.outdated && plan.gone == 0, PROCEDURE, || {
+            format!("{preview:?} was announced, and {plan:?} is done")
+        })?;
+        self.recover()?;
+        self.world.end_accepted_loss();
+        Ok(())
+    }
+
     fn undrain(&mut self, undrain: Vec<NodeId>) -> Checked {
         let plan = self.retry(&LayoutChange { undrain, paused: Some(false), ..LayoutChange::default() })?;
         self.follow(&plan)
     }
 
     /// Previews a change, which must change nothing, and then makes it as previewed.
-    fn apply(&mut self, change: LayoutChange) -> Checked<LayoutPlan> {
+    pub(super) fn apply(&mut self, change: LayoutChange) -> Checked<LayoutPlan> {
         let before = self.layout();
         let preview = self.retry(&LayoutChange { dry_run: true, ..change.clone() })?;
         ensure(self.layout() == before, PROCEDURE, || {
@@ -125,17 +158,20 @@ impl Upkeep<'_> {
         Ok(plan)
     }
 
-    fn expect_refusal(&mut self, change: &LayoutChange) -> Checked {
+    /// These refusals share one code, so only the message tells the `cause`.
+    pub(super) fn expect_refusal(&mut self, change: &LayoutChange, cause: &str) -> Checked {
         let before = self.layout();
         let answer = self.send(change.clone());
-        let is_refused = answer.as_ref().is_err_and(|error| *error.code() == Code::Invalid);
+        let is_refused = answer
+            .as_ref()
+            .is_err_and(|error| *error.code() == Code::Invalid && error.to_string().contains(cause));
         ensure(is_refused && self.layout() == before, PROCEDURE, || {
             format!("{change:?} is answered with {answer:?}")
         })
     }
 
     /// Repeats a command until it is accepted, as its refusals advise.
-    fn retry(&mut self, change: &LayoutChange) -> Checked<LayoutPlan> {
+    pub(super) fn retry(&mut self, change: &LayoutChange) -> Checked<LayoutPlan> {
         let limit = self.world.now() + ACCEPTED_WITHIN;
         loop {
             match self.send(change.clone()) {
@@ -154,7 +190,7 @@ impl Upkeep<'_> {
     }
 
     /// Polls the status until it says that all has moved and is healthy. Each node must then hold what the plan said.
-    fn follow(&mut self, plan: &LayoutPlan) -> Checked {
+    pub(super) fn follow(&mut self, plan: &LayoutPlan) -> Checked {
         let limit = self.world.now() + MOVED_WITHIN;
         loop {
             self.world.run_for(POLL);
@@ -184,7 +220,7 @@ impl Upkeep<'_> {
     }
 
     /// Writes go on, and half of the time a disk crashes and starts again at once.
-    fn interrupt(&mut self) {
+    pub(super) fn interrupt(&mut self) {
         self.world.run_for(self.random.log_ms(1, 300));
         self.write();
         if self.random.one_in(2) {
@@ -200,7 +236,7 @@ impl Upkeep<'_> {
         self.random.pick(&running)
     }
 
-    fn ids(&self, nodes: &[String]) -> Vec<NodeId> {
+    pub(super) fn ids(&self, nodes: &[String]) -> Vec<NodeId> {
         let ids = self.ids_of(nodes).into_iter().map(|id| id.parse().expect("it was an id"));
         ids.collect()
     }

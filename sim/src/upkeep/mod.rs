@@ -15,6 +15,7 @@ mod absence;
 mod checks;
 mod damage;
 mod layouts;
+mod machines;
 mod retirements;
 mod rotation;
 
@@ -48,11 +49,26 @@ pub(crate) const CALLS: [(&str, usize); 11] = [
 ];
 
 /// The names of the operator's procedures in plans. Each begins on a healthy cluster of at least four machines.
-pub const PROCEDURES: [&str; 8] =
-    ["drain", "damage", "rotate", "pause", "lose_disk", "replicate", "outage", "grow"];
+pub const PROCEDURES: [&str; 14] = [
+    "drain",
+    "damage",
+    "rotate",
+    "pause",
+    "lose_disk",
+    "replicate",
+    "outage",
+    "grow",
+    "resize",
+    "end_maintenance",
+    "lose_majority",
+    "rotate_disk_key",
+    "accept_clock",
+    "share_zones",
+];
 
 /// A large put would wait minutes for its quorum.
 const PUT_TIMEOUT: Duration = Duration::from_secs(15);
+const RECOVERED_WITHIN: Duration = Duration::from_secs(120);
 
 type Checked<T = ()> = Result<T, Failure>;
 
@@ -65,6 +81,8 @@ struct Upkeep<'a> {
     acknowledged: BTreeMap<String, Version>,
     /// How often the secrets were rotated.
     rotations: usize,
+    /// Layouts before this version may have shared zones, because an operator allowed that.
+    spread_since: u64,
     random: Random,
 }
 
@@ -89,7 +107,15 @@ pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
     let disks_of = |machine| (machine..plan.nodes).step_by(count).map(|node| format!("n{node}")).collect();
     let machines = (0..count).map(disks_of).collect();
     let random = Random::new(plan.seed, "upkeep");
-    let mut upkeep = Upkeep { world, plan, machines, acknowledged: BTreeMap::new(), rotations: 0, random };
+    let mut upkeep = Upkeep {
+        world,
+        plan,
+        machines,
+        acknowledged: BTreeMap::new(),
+        rotations: 0,
+        spread_since: 0,
+        random,
+    };
     upkeep.recover()?;
     let ballast = (0..4 * plan.nodes).map(|number| format!("ballast-{number}")).collect();
     upkeep.put(ballast, absence::BALLAST_BYTES).map_err(|error| Failure::of_oracle("stuck", error))?;
@@ -155,6 +181,12 @@ impl Upkeep<'_> {
             "lose_disk" => self.lose_disk(),
             "damage" => self.damage(),
             "outage" => self.outage(),
+            "resize" => self.resize(),
+            "end_maintenance" => self.end_maintenance(),
+            "lose_majority" => self.lose_majority(),
+            "rotate_disk_key" => self.rotate_disk_key(),
+            "accept_clock" => self.accept_clock(),
+            "share_zones" => self.share_zones(),
             _ => self.rotate(),
         }?;
         self.check_served("procedure")?;
@@ -199,12 +231,16 @@ impl Upkeep<'_> {
 
     /// Starts every node, and waits until nothing is left to do.
     fn recover(&mut self) -> Checked {
-        let limit = Duration::from_secs(120);
         self.switch_on();
+        self.settle()?;
+        self.wait(RECOVERED_WITHIN)?.map_err(|reasons| Failure::of_oracle("stuck", reasons))
+    }
+
+    /// Waits until every status says that all is healthy, and nothing moves.
+    fn settle(&mut self) -> Checked {
         self.world
-            .becomes_settled(limit)
-            .map_err(|told| Failure::of_oracle("stuck", format!("it does not settle{told}")))?;
-        self.wait(limit)?.map_err(|reasons| Failure::of_oracle("stuck", reasons))
+            .becomes_settled(RECOVERED_WITHIN)
+            .map_err(|told| Failure::of_oracle("stuck", format!("it does not settle{told}")))
     }
 
     /// Limits a disk to so many bytes above its reserve.

@@ -345,6 +345,11 @@ impl World {
         self.oracles.accept_loss();
     }
 
+    /// The cluster has recovered from an accepted loss, which excuses nothing from now on.
+    pub(crate) fn end_accepted_loss(&mut self) {
+        self.oracles.end_accepted_loss();
+    }
+
     /// The next processes of a node are started with `--accept-loss`.
     pub fn start_with_accept_loss(&mut self, node: &str) {
         self.accept_loss();

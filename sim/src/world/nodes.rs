@@ -65,10 +65,14 @@ impl World {
         name
     }
 
+    /// The settings of a node's next start.
+    pub(crate) fn settings_of(&mut self, node: &str) -> &mut node::config::Settings {
+        Arc::make_mut(&mut self.nodes.get_mut(node).expect("there is such a node").settings)
+    }
+
     /// For its next start.
     pub fn set_secrets(&mut self, node: &str, secrets: node::config::Secrets) {
-        let place = self.nodes.get_mut(node).expect("there is such a node");
-        Arc::make_mut(&mut place.settings).security.secrets = Some(secrets);
+        self.settings_of(node).security.secrets = Some(secrets);
     }
 
     /// Changes its secrets file, which a running process rereads.
