@@ -318,13 +318,17 @@ impl Authorizer {
             // A folder link that is limited to one size still lists its folder.
             Err(_) if verbs == [Verb::List] => return Ok(permit),
             Err(ImageDenial::Unsigned) => {
+                sometimes!("a request is refused with ImageDenial::Unsigned");
                 "this URL opens only the picture size that it was signed for".to_owned()
             }
-            Err(ImageDenial::Unlisted) => format!(
-                "without a token or a signature for these options, bucket {bucket} needs a width or height from its image_sizes {}, at the \
-                 default quality and not as format=png",
-                policy.image_sizes
-            ),
+            Err(ImageDenial::Unlisted) => {
+                sometimes!("a request is refused with ImageDenial::Unlisted");
+                format!(
+                    "without a token or a signature for these options, bucket {bucket} needs a width or height from its image_sizes {}, at the \
+                     default quality and not as format=png",
+                    policy.image_sizes
+                )
+            }
         };
         Err(self
             .logged(&context.principal, Error::owned(Code::Forbidden, message).because(Reason::PictureSize)))

@@ -13,6 +13,9 @@ use crate::seeds::sweep_family;
 /// These need faults, which the exact model's calm plans lack.
 const OF_OUTAGES: [&str; 5] =
     ["Code::Unavailable", "Code::Timeout", "Code::OutcomeUnknown", "Code::DiskFull", "Code::Integrity"];
+/// These need 4,096 gaps among one key's versions, a version whose copies are all lost, and races, which calm plans lack.
+const OUT_OF_REACH: [&str; 4] =
+    ["Refusal::TooManyGaps", "Refusal::Lost", "Refusal::Outdated", "Refusal::Marker"];
 /// The simulator runs none of these crates' periodic work.
 const NOT_SIMULATED: [&str; 6] = ["client", "node/cli", "node/http", "node/machine", "node/src", "node/tls"];
 /// Most runs last longer.
@@ -57,7 +60,11 @@ fn every_caller_makes_every_call_and_meets_every_refusal() {
     assert_refused(&sum, codes);
     assert_refused(&sum, variants_of("core/src/error.rs", "Reason"));
     let unreached = sum.reach.missing();
-    for denial in variants_of("core/src/access/decide.rs", "Denial") {
+    let mut denials = variants_of("core/src/access/decide.rs", "Denial");
+    denials.extend(variants_of("core/src/access/decide.rs", "ImageDenial"));
+    denials.extend(variants_of("core/src/versions/change.rs", "Refusal"));
+    denials.retain(|denial| !OUT_OF_REACH.contains(&denial.as_str()));
+    for denial in denials {
         let sentence = format!("a request is refused with {denial}");
         assert!(
             sim::reach::all_points().iter().any(|point| point.sentence == sentence),

@@ -286,6 +286,12 @@ fn not_done(error: Error) -> Error {
 
 fn error_of(refusal: Refusal) -> Error {
     match refusal {
+        Refusal::NoSuchVersion => sometimes!("a request is refused with Refusal::NoSuchVersion"),
+        Refusal::Locked(_) => sometimes!("a request is refused with Refusal::Locked"),
+        Refusal::Marker => sometimes!("a request is refused with Refusal::Marker"),
+        Refusal::TooManyGaps | Refusal::Lost(_) | Refusal::Outdated => {}
+    }
+    match refusal {
         Refusal::NoSuchVersion => no_such_version(),
         Refusal::Locked(lock) => locked(lock),
         Refusal::Marker => {
