@@ -76,6 +76,8 @@ pub(super) async fn call_as(turn: &mut Turn<'_>, caller: Caller, generator: Gene
     } else if call == "revoke_share" {
         links::share_folder(turn).await?;
     }
+    // Making a grant may have changed the caller to its recipient.
+    turn.who = Who::ADMIN;
     let Some(who) = credential(turn, caller).await? else { return Ok(()) };
     let name = turn.name;
     turn.call = call;

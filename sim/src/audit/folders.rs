@@ -105,7 +105,7 @@ pub(super) async fn rename_folder(turn: &mut Turn<'_>) -> Checked {
     let moves_max = turn.random.pick(&[0, 1, 1, 2, usize::MAX, usize::MAX]);
     rename.attempt(turn, moves_max).await?;
     // Otherwise nobody reads the rows before the next change.
-    if moves_max == usize::MAX || turn.random.one_in(2) {
+    if moves_max == usize::MAX || turn.random.one_in(2) || turn.audit.may_sweep {
         rename.settle(turn).await?;
         delegations::verify(turn, &shared, &names).await?;
     }
@@ -155,7 +155,8 @@ pub(super) async fn rename_folder(turn: &mut Turn<'_>) -> Checked {
 /// Has several callers share the turn's file or its folder.
 async fn share_around(turn: &mut Turn<'_>) -> Checked {
     let file = turn.name;
-    watches::drop_lent(turn.audit).await?;
+    // A watch rereads its grant or link at any time, and so would finish a move that the model takes as pending.
+    watches::drop_where(turn.audit, |who| who.through.is_some() || matches!(who.role, Role::Link(_))).await?;
     if turn.audit.model.stack(file).object().is_none() {
         writes::put(turn).await?;
     }

@@ -108,6 +108,8 @@ pub(crate) struct Audit {
     /// The plan only delays. Otherwise nothing is drawn that cannot be retried safely, nor quotas and ages, which are exact only
     /// with all replicas in reach.
     is_calm: bool,
+    /// The plan may have shortened the hourly sweep of grants and links, which reads their rows at any time.
+    may_sweep: bool,
     keys: usize,
     random: Random,
 }
@@ -116,7 +118,15 @@ impl Audit {
     pub(crate) fn new(plan: &Plan, doors: Vec<Door>) -> Self {
         let is_calm = plan.faults.iter().all(|planned| planned.fault.only_delays());
         let (keys, random) = (plan.keys.min(KEYS.len()), Random::new(plan.seed, "audit"));
-        Self { model: Model::default(), doors, watches: Vec::new(), is_calm, keys, random }
+        Self {
+            model: Model::default(),
+            doors,
+            watches: Vec::new(),
+            is_calm,
+            may_sweep: plan.limits != 0,
+            keys,
+            random,
+        }
     }
 
     /// Before the first fault.
