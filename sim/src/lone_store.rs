@@ -143,7 +143,15 @@ impl LoneStore {
 
     async fn write(&mut self, store: &Store, bytes: usize, mut random: Random) -> Result<(), String> {
         let operations = self.model.draw(bytes, &mut random);
-        let submitted = operations.chunks(1 + random.index(4)).map(|some| store.apply_all(some.to_vec()));
+        let chunks = operations.chunks(1 + random.index(4));
+        // Staggered writes queue up behind a running commit, where they meet the background work.
+        let gap = Duration::from_millis(random.pick(&[0, 1, 3]));
+        let submitted = chunks.zip(0..).map(async |(some, at)| {
+            if !gap.is_zero() {
+                sleep(gap * at).await;
+            }
+            store.apply_all(some.to_vec()).await
+        });
         let answers =
             timeout(ANSWERS_WITHIN, join_all(submitted)).await.map_err(|_| "a write is never answered")?;
         for (operation, answer) in operations.iter().zip(answers.into_iter().flatten()) {

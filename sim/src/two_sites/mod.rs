@@ -31,12 +31,13 @@ use crate::workload::{PlannedOp, Verb};
 use crate::world::{Mode, World, WorldOptions};
 
 /// The names of its calls in plans, with their weights.
-pub(crate) const CALLS: [(&str, usize); 26] = [
+pub(crate) const CALLS: [(&str, usize); 27] = [
     ("put", 6),
     ("pass", 6),
     ("bad_snapshot", 2),
     ("followed_snapshot", 2),
     ("sudden_loss", 2),
+    ("change_of_mind", 4),
     ("delete", 5),
     ("purge", 2),
     ("undelete", 1),
@@ -129,6 +130,7 @@ fn steps_of(op: &PlannedOp) -> Vec<(String, Random)> {
         [(); 2].map(|()| random.pick(&["delete", "bucket", "user", "issuer", "key", "delete_bucket"]));
     let choice = random.pick(&["pass", "fail_over"]);
     let calls = match op.call.as_deref().unwrap_or_default() {
+        "change_of_mind" => return change_of_mind(random),
         "bad_snapshot" => vec!["snapshot", "put", first, second, "pass", "roll_back", "put", choice, "pass"],
         "followed_snapshot" => {
             vec!["start_follower", "idle", "snapshot", "idle", "end_follower", "roll_back", "put", "pass"]
@@ -150,6 +152,23 @@ fn steps_of(op: &PlannedOp) -> Vec<(String, Random)> {
         call => vec![call],
     };
     calls.into_iter().map(|call| (call.to_owned(), Random::new(random.bits(), call))).collect()
+}
+
+/// An edit crosses, and is then taken back. The edits share their random choices, and so their site and key.
+fn change_of_mind(mut random: Random) -> Vec<(String, Random)> {
+    let (edit, undo) = random.pick(&[
+        ("put", "purge"),
+        ("delete", "undelete"),
+        ("hold", "hold"),
+        ("share", "share"),
+        ("key", "key"),
+    ]);
+    let shared = random.fork("edits");
+    let step = |call: &str| {
+        let own = if call == "pass" { Random::new(random.bits(), call) } else { shared };
+        (call.to_owned(), own)
+    };
+    ["put", edit, "pass", undo, "pass"].map(step).into()
 }
 
 /// Runs one step as a job of the client. All hosts share one thread, so it need not be `Send`, which a restore is not.
