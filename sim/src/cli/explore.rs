@@ -1,5 +1,6 @@
 //! `sim explore`.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -99,13 +100,23 @@ impl Modes {
     }
 }
 
+/// A table of each family's share of the CPU time.
+fn cpu_shares(cpu_us: &BTreeMap<Family, u64>) -> String {
+    let total_us = cpu_us.values().sum::<u64>().max(1);
+    let rows = cpu_us.iter().map(|(family, us)| {
+        let name = family.to_possible_value().expect("no family is hidden");
+        format!("\n  {:<26} {:>8.1} {:>10} %", name.get_name(), *us as f64 / 1e6, 100 * us / total_us)
+    });
+    format!("families: CPU seconds, and their share{}", String::from_iter(rows))
+}
+
 impl Explore {
     pub(super) fn run(self) -> Done {
         let farm = Farm { repeats: self.repeats, ..farm(self.workers)? };
         let mut seeds =
             self.seeds.clone().filter(|seed| self.family.is_none_or(|family| family == Family::of(*seed)));
         if seeds.clone().next().is_none() {
-            return Err("none of these seeds is of that family: any 16 in a row have one".into());
+            return Err("none of these seeds is of that family: any 64 in a row have one".into());
         }
         let began = Instant::now();
         let times = if self.twice { 2 } else { 1 };
@@ -115,6 +126,7 @@ impl Explore {
             .take_while(|_| self.minutes.is_none_or(|limit| began.elapsed() < limit))
             .flat_map(|seed| std::iter::repeat_n(self.job(seed), times));
         let sum = Mutex::new(Sum::default());
+        let mut cpu_us = BTreeMap::new();
         let ended = farm.run_all(jobs, |job, outcome| {
             let seed = job.seed();
             let mut sum = sum.lock().expect("nothing panics while it holds this");
@@ -129,6 +141,7 @@ impl Explore {
                     Err(error) => eprintln!("seed {seed} failed; {error}"),
                 }
             }
+            *cpu_us.entry(Family::of(seed)).or_default() += outcome.cpu_us;
             sum.add(seed, outcome, self.twice);
             if sum.runs % 1000 == 0 {
                 eprintln!(
@@ -141,7 +154,7 @@ impl Explore {
             self.all || sum.is_good()
         });
         let sum = sum.into_inner().expect("nothing panics while it holds this");
-        say!("{sum}in {:.1} s", began.elapsed().as_secs_f64());
+        say!("{sum}{}\nin {:.1} s", cpu_shares(&cpu_us), began.elapsed().as_secs_f64());
         if self.points {
             say!("{}", sum.reach.to_string().trim_end());
         }

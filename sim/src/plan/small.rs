@@ -12,7 +12,7 @@ use crate::world::Mode;
 use crate::{audit, lone_store, two_sites, upkeep};
 
 /// What a seed's plan is about.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
 #[non_exhaustive]
 pub enum Family {
     /// Several clients on a few keys
