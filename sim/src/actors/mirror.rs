@@ -240,18 +240,17 @@ pub(super) fn write_during_outage(world: &mut World) {
     let mut random = world.random("outage of the mirror");
     world.clients().iter().for_each(|client| world.isolate(client, &[]));
     world.run_for(random.log_ms(1, 4_000));
-    write_past_the_mirror(world, "late");
+    write_past_the_mirror(world, "late".to_owned());
     world.run_for(HEARD_WITHIN + NOTICED_WITHIN + random.log_ms(500, 8_000));
     world.clients().iter().for_each(|client| world.rejoin(client));
 }
 
 /// Cuts all clients off from one node, which may serve the watch, and writes to the source. The lag must show that soon.
-pub(super) fn write_beside_a_silent_node(world: &mut World) {
-    let node = world.random("silent node").pick(&world.nodes());
-    world.clients().iter().for_each(|client| world.cut(client, &node));
-    write_past_the_mirror(world, "unwatched");
+pub(super) fn write_beside_a_silent_node(world: &mut World, node: &str) {
+    world.clients().iter().for_each(|client| world.cut(client, node));
+    write_past_the_mirror(world, format!("unwatched-{node}"));
     world.run_for(HEARD_WITHIN + SILENCE_NOTICED_WITHIN + Duration::from_secs(2));
-    world.clients().iter().for_each(|client| world.heal(client, &node));
+    world.clients().iter().for_each(|client| world.heal(client, node));
 }
 
 /// Kills the mirror once it has stored its horizons, and writes to the source. The next mirror's lag must cover this write from its start.
@@ -269,19 +268,21 @@ pub(super) fn write_during_downtime(world: &mut World, mirrors: &Mirrors) -> Res
         Ok(())
     })?;
     mirrors.end();
-    write_past_the_mirror(world, "later");
-    let downtime = HEARD_WITHIN + NOTICED_WITHIN + world.random("downtime of the mirror").log_ms(500, 4_000);
+    write_past_the_mirror(world, "later".to_owned());
+    // Longer than any excuse for an earlier outage.
+    let downtime =
+        HEARD_WITHIN + SILENCE_NOTICED_WITHIN + world.random("downtime of the mirror").log_ms(500, 4_000);
     world.run_for(downtime);
     Ok(())
 }
 
 /// Has a node write to the source, without any client.
-fn write_past_the_mirror(world: &mut World, key: &'static str) {
+fn write_past_the_mirror(world: &mut World, key: String) {
     let sound = world.sound_nodes();
     let door = world.doors().into_iter().find(|door| door.0.name == sound[0]).expect("every node has one");
     world.call("c0", async move |_| {
         let Ok((api, _)) = door.apis() else { return };
-        let name = ObjectName::new(KEYS[0].0, key).expect("it is plain");
+        let name = ObjectName::new(KEYS[0].0, &key).expect("it is plain");
         let put = StreamedPut::new(name, Condition::Always, Head::default());
         let write = async move {
             let context = RequestContext::new(Principal::default());

@@ -333,16 +333,19 @@ impl Actors {
         checked.map_err(|sentence| Failure::of_oracle("mirror", sentence))
     }
 
-    /// The mirror must catch up after the run's faults, after an outage, after one node's silence, and after its own downtime.
+    /// The mirror must catch up after the run's faults, after an outage, after each node's silence, and after its own downtime.
     fn drill_mirror(self: &Arc<Self>, world: &mut World) -> Result<(), String> {
         self.converge_mirror(world)?;
         if self.mirrors.is_running() && played::plays("healing: an outage of the mirror".to_owned()) {
             mirror::write_during_outage(world);
             self.converge_mirror(world)?;
         }
-        if self.mirrors.is_running() && played::plays("healing: a silent node of the mirror".to_owned()) {
-            mirror::write_beside_a_silent_node(world);
-            self.converge_mirror(world)?;
+        for node in world.nodes() {
+            if self.mirrors.is_running() && played::plays(format!("healing: {node} is silent for the mirror"))
+            {
+                mirror::write_beside_a_silent_node(world, &node);
+                self.converge_mirror(world)?;
+            }
         }
         if self.mirrors.is_running() && played::plays("healing: a restart of the mirror".to_owned()) {
             mirror::write_during_downtime(world, &self.mirrors)?;
