@@ -310,6 +310,7 @@ impl Plan {
             ("clients", self.clients, 1, CLIENTS_MAX),
             ("keys", self.keys, 1, 10_000),
             ("cold keys", self.cold_keys, 0, 10_000),
+            ("partitions in a wave", self.wave.into(), 1, ALL_AT_ONCE.into()),
             ("faults", self.faults.len(), 0, FAULTS_MAX),
             ("ops", self.ops.len(), 0, OPS_MAX),
             ("parts in `only`", self.only.as_ref().map_or(0, Vec::len), 0, OPS_MAX),
@@ -425,10 +426,10 @@ impl Plan {
         } else if self.has_verb(Verb::TwoSites) && !crate::two_sites::suits(self) {
             "the verb two-sites needs `enforced` and the direct mode, and takes no faults or other verbs"
                 .to_owned()
-        } else if (self.has_verb(Verb::Upkeep) || self.machines.is_some()) && !crate::upkeep::suits(self) {
-            "the verb upkeep needs 3 or more `machines`, a `reserve` and the direct mode, and takes no faults or other verbs. \
-             Its procedures need 4 `machines`, and `rotate` needs `enforced`"
-                .to_owned()
+        } else if (self.has_verb(Verb::Upkeep) || self.machines.is_some())
+            && let Err(need) = crate::upkeep::check(self)
+        {
+            format!("the verb upkeep {need}")
         } else {
             return Ok(());
         };

@@ -112,7 +112,7 @@ impl Upkeep<'_> {
         })
     }
 
-    /// Covers every layout so far, except those in which an operator let replicas share a zone.
+    /// Covers every layout so far, except those before [`Upkeep::spread_since`].
     pub(super) fn check_spread(&self) -> Checked {
         for layout in self.world.layouts_since(self.spread_since) {
             for place in &layout.partitions {

@@ -80,6 +80,7 @@ impl Upkeep<'_> {
         let mut options = self.plan.world_options();
         options.security.secrets = options.security.secrets.map(|_| secrets_of(&[self.rotations]));
         let node = self.world.add_node(&options);
+        self.world.clock(&node).jump(self.leapt_ms);
         self.machines[machine].push(node.clone());
         let limit = self.world.now() + ACCEPTED_WITHIN;
         let plan = loop {
@@ -126,6 +127,7 @@ impl Upkeep<'_> {
             &LayoutChange { lost: lost.lost[..1].to_vec(), ..lost.clone() },
             "declare it lost too",
         )?;
+        self.check_spread()?;
         self.world.accept_loss();
         let plan = self.retry(&lost)?;
         ensure(plan.outdated == preview.outdated && plan.gone == 0, PROCEDURE, || {
@@ -133,6 +135,10 @@ impl Upkeep<'_> {
         })?;
         self.recover()?;
         self.world.end_accepted_loss();
+        // Until the new disks had joined, the third replicas could only go to the two other machines.
+        if self.machines.len() == 4 {
+            self.spread_since = self.layout().version;
+        }
         Ok(())
     }
 

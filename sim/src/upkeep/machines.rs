@@ -37,17 +37,17 @@ impl Upkeep<'_> {
         self.check_copies(PROCEDURE, 3)
     }
 
-    /// Restarts two machines in the zone of a third, which takes `--share-zones`, and then in their own zones again.
+    /// Restarts all machines but two in the zone of the first, which takes `--share-zones`, and then in their own zones again.
     pub(super) fn share_zones(&mut self) -> Checked {
         let zone = zone_of(&self.machines[0][0]);
-        self.restart_in_zone(1, &zone)?;
-        self.restart_in_zone(2, &zone)?;
+        let moved = 1..self.machines.len() - 1;
+        moved.clone().try_for_each(|machine| self.restart_in_zone(machine, &zone))?;
         self.expect_refusal(&LayoutChange::default(), "--share-zones")?;
         self.check_spread()?;
         let plan = self.apply(LayoutChange { share_zones: true, ..LayoutChange::default() })?;
         self.follow(&plan)?;
         self.check_copies(PROCEDURE, 3)?;
-        for machine in [1, 2] {
+        for machine in moved {
             self.restart_in_zone(machine, &zone_of(&self.machines[machine][0]))?;
         }
         let plan = self.retry(&LayoutChange::default())?;
@@ -79,6 +79,7 @@ impl Upkeep<'_> {
     pub(super) fn accept_clock(&mut self) -> Checked {
         let nodes = self.world.nodes();
         nodes.iter().for_each(|node| self.world.clock(node).jump(LEAP_MS));
+        self.leapt_ms += LEAP_MS;
         self.world.run_for(CLOCKS_CHECKED_WITHIN);
         let doubting = self.nodes_that_doubt_a_clock();
         ensure(doubting == nodes, PROCEDURE, || format!("only {doubting:?} warn of clocks that have leapt"))?;

@@ -81,25 +81,32 @@ struct Upkeep<'a> {
     acknowledged: BTreeMap<String, Version>,
     /// How often the secrets were rotated.
     rotations: usize,
-    /// Layouts before this version may have shared zones, because an operator allowed that.
+    /// How far all clocks have leapt ahead.
+    leapt_ms: i64,
+    /// Layouts before this version may have shared zones, because an operator allowed that or gave up machines.
     spread_since: u64,
     random: Random,
 }
 
-pub(crate) fn suits(plan: &Plan) -> bool {
-    let is_alone = plan.faults.is_empty() && plan.ops.iter().all(|op| op.verb == Verb::Upkeep);
-    let has_machines = plan.machines.is_some_and(|count| (3..=plan.nodes).contains(&count));
-    let is_possible = |call: &str| match call {
-        "rotate" => plan.enforced,
-        call => !PROCEDURES.contains(&call) || plan.machines >= Some(4),
-    };
-    let has_its_needs = plan.ops.iter().filter_map(|op| op.call.as_deref()).all(is_possible);
-    is_alone
-        && has_machines
-        && has_its_needs
-        && plan.mode == Mode::Direct
-        && plan.released.is_none()
-        && plan.reserve > 0
+/// Errors with what a plan of upkeep lacks.
+pub(crate) fn check(plan: &Plan) -> Result<(), &'static str> {
+    let calls = || plan.ops.iter().filter_map(|op| op.call.as_deref());
+    let machines = plan.machines.unwrap_or(0);
+    let needs = [
+        (plan.faults.is_empty(), "takes no faults"),
+        (plan.ops.iter().all(|op| op.verb == Verb::Upkeep), "takes no other verbs"),
+        (machines >= 3, "needs 3 or more `machines`"),
+        (machines <= plan.nodes, "needs at least as many `nodes` as `machines`"),
+        (plan.mode == Mode::Direct, "needs the direct mode"),
+        (plan.released.is_none(), "cannot start from `released` folders"),
+        (plan.reserve > 0, "needs a `reserve`"),
+        (
+            machines >= 4 || !calls().any(|call| PROCEDURES.contains(&call)),
+            "needs 4 `machines` for a procedure",
+        ),
+        (plan.enforced || !calls().any(|call| call == "rotate"), "needs `enforced` for `rotate`"),
+    ];
+    needs.into_iter().find(|(is_met, _)| !is_met).map_or(Ok(()), |(_, need)| Err(need))
 }
 
 pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
@@ -113,6 +120,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan) -> Checked {
         machines,
         acknowledged: BTreeMap::new(),
         rotations: 0,
+        leapt_ms: 0,
         spread_since: 0,
         random,
     };

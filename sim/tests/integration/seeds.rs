@@ -279,6 +279,8 @@ fn bad_plans_are_refused_with_the_reason() {
     );
     let kill = PlannedFault { at_ms: 0, lasts_ms: 1, fault: Fault::KillAll };
     refused(&Plan { faults: vec![kill], ..named }.text(), "cannot be retried");
+    refused(&Plan { wave: 0, ..plan.clone() }.text(), "0 partitions in a wave");
+    refused(&Plan { machines: Some(9), ..Plan::of_seed(11, Mode::Direct) }.text(), "as many `nodes`");
     plan.nodes = 17;
     refused(&plan.text(), "17 nodes");
     plan.nodes = 3;
