@@ -19,6 +19,8 @@ const CLIENTS: [&str; 3] = ["c0", "c1", "c2"];
 const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 /// A put of this size sends chunks.
 const LARGE_BYTES: usize = 1_200_000;
+/// A history with fewer definite results proves little.
+const DEFINITE_MIN: usize = 20;
 /// turmoil does not retransmit, so a connection that lost a segment stalls until its keep-alive ends it.
 const RECOVERY_MAX: Duration = Duration::from_secs(15);
 
@@ -27,7 +29,7 @@ reproducible!(seven_nodes, seeds(1), |seed| survive(seed, 7, Duration::from_secs
 reproducible!(twenty_nodes_meet_every_kind_of_fault, seeds(1), |seed| {
     let mut met = BTreeSet::new();
     let mut run = Run::start(seed, 20);
-    while met.len() < Fault::ALL.len() {
+    while met.len() < Fault::ALL.len() || run.cluster.check()? < DEFINITE_MIN {
         met.extend(run.work(Duration::from_secs(6))?);
     }
     run.finish()
@@ -113,7 +115,10 @@ impl Run {
     /// Every node must read and write again, and the whole history must be linearizable.
     fn finish(mut self) -> turmoil::Result {
         let settled_in_faults = self.cluster.check()?;
-        assert!(settled_in_faults >= 20, "only {settled_in_faults} operations had a definite result");
+        assert!(
+            settled_in_faults >= DEFINITE_MIN,
+            "only {settled_in_faults} operations had a definite result"
+        );
         let nodes = self.cluster.nodes();
         self.cluster.add_client(&mut self.sim, "last", async move |mut client| {
             let serving = async {
