@@ -136,7 +136,7 @@ impl Model {
     }
 
     pub(super) fn rights(&self, who: Who, name: Name) -> Rights<'_> {
-        Rights { model: self, who, name }
+        Rights { model: self, who, name, width: None }
     }
 
     pub(super) fn stack(&self, name: Name) -> &Stack {

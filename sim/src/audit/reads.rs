@@ -12,7 +12,7 @@ use node::objects::{LargeBody, Opened, list_query, object_of};
 use tokio::time::{Instant, sleep};
 
 use super::model::{Model, Name, Refusal};
-use super::rights::{Role, Who};
+use super::rights::{Rights, Role, Who};
 use super::settings::WIDTHS;
 use super::stack::{CHUNK, Item, Shown, hash_of};
 use super::turn::{SETTLES_WITHIN, Turn};
@@ -24,8 +24,9 @@ const LAG_MAX: Duration = Duration::from_millis(500);
 const CALM_USAGE_WITHIN: Duration = Duration::from_secs(3);
 
 fn read(model: &Model, who: Who, name: Name, width: Option<u32>) -> Result<Item, Refusal> {
-    let (rights, settings, object) =
-        (model.rights(who, name), model.settings(name.0), model.stack(name).object());
+    let rights = Rights { width, ..model.rights(who, name) };
+    let settings = model.settings(name.0);
+    let object = model.stack(name).object();
     let is_listed = match rights.link().and_then(|link| link.width) {
         None => width.is_none_or(|width| settings.image_sizes.contains(&width)),
         only => width == only,

@@ -97,6 +97,8 @@ pub(super) struct Rights<'a> {
     pub(super) model: &'a Model,
     pub(super) who: Who,
     pub(super) name: Name,
+    /// The call asks for a picture of this width.
+    pub(super) width: Option<u32>,
 }
 
 impl Who {
@@ -149,6 +151,9 @@ impl<'a> Rights<'a> {
         if link.is_some_and(|link| !link.name.spans(self.name) || !link.verbs.contains(&verb)) {
             return Err(Denial::NoGrant);
         }
+        if verb == "read" && link.is_some_and(|link| link.width.is_some() && link.width != self.width) {
+            return Err(Denial::NoGrant);
+        }
         within(&Limits { max_size: link.and_then(|link| link.max_size), ..Limits::default() }, new)?;
         let is_public = match verb {
             "read" => settings.public_read,
@@ -170,7 +175,7 @@ impl<'a> Rights<'a> {
 
     /// Errors unless the token is valid, and the origin is allowed.
     pub(super) fn admitted(self) -> Result<(), Denial> {
-        let (Self { model, who, name }, link) = (self, self.link());
+        let (Self { model, who, name, .. }, link) = (self, self.link());
         let origins = &model.settings(name.0).cors_origins;
         let is_refused = who.role != Role::Admin
             && who.origin.is_some_and(|origin| !origins.is_empty() && !origins.contains(&origin))
