@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Checked, Upkeep, ensure};
 use crate::client::BUCKET;
+use crate::disk::SimDisk;
 use crate::fired::fire;
 use crate::run::Failure;
 use crate::tally;
@@ -60,12 +61,7 @@ impl Upkeep<'_> {
 
     /// First all disks are full, then all but one machine hang, and then they are off. No write may be acknowledged.
     pub(super) fn outage(&mut self) -> Checked {
-        // Well within the reserve, since a store counts its ballast as free.
-        let room = self.plan.reserve as usize * 5 / 8;
-        for disk in self.world.nodes().iter().map(|node| self.world.disk(node)) {
-            disk.set_capacity(Some(disk.used() + room));
-        }
-        self.world.run_for(NOTICED_WITHIN);
+        self.fill_all_disks();
         let put = self.put(keys(1), 5_000);
         let is_refused = put.as_ref().is_err_and(|error| error.starts_with(Code::DiskFull.name()));
         ensure(is_refused, DAMAGE, || format!("all disks are full, and a put ends with {put:?}"))?;
@@ -78,6 +74,23 @@ impl Upkeep<'_> {
         self.switch_off(&others);
         self.expect_outage(&survivors[0])?;
         self.recover()
+    }
+
+    fn fill_all_disks(&mut self) {
+        // Well within the reserve, since a store counts its ballast as free.
+        let room = self.plan.reserve as usize * 5 / 8;
+        let disks = Vec::from_iter(self.world.nodes().iter().map(|node| self.world.disk(node)));
+        loop {
+            let used = Vec::from_iter(disks.iter().map(SimDisk::used));
+            disks.iter().zip(&used).for_each(|(disk, used)| disk.set_capacity(Some(used + room)));
+            // An idle store measures its free space only when it is asked.
+            self.monitor();
+            self.world.run_for(NOTICED_WITHIN);
+            // Compaction may have freed space meanwhile.
+            if disks.iter().zip(used).all(|(disk, used)| disk.used() >= used) {
+                return;
+            }
+        }
     }
 
     fn expect_outage(&mut self, node: &str) -> Checked {

@@ -39,10 +39,13 @@ impl Upkeep<'_> {
 
     /// Restarts all machines but two in the zone of the first, which takes `--share-zones`, and then in their own zones again.
     pub(super) fn share_zones(&mut self) -> Checked {
+        self.check_spread()?;
         let zone = zone_of(&self.machines[0][0]);
         let moved = 1..self.machines.len() - 1;
         moved.clone().try_for_each(|machine| self.restart_in_zone(machine, &zone))?;
         self.expect_refusal(&LayoutChange::default(), "--share-zones")?;
+        // A machine that joins a zone shares it until its partitions have moved.
+        self.spread_since = self.layout().version;
         self.check_spread()?;
         let plan = self.apply(LayoutChange { share_zones: true, ..LayoutChange::default() })?;
         self.follow(&plan)?;
