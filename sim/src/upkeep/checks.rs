@@ -68,7 +68,7 @@ impl Upkeep<'_> {
         self.stop(&second)
     }
 
-    fn expect_yes(&mut self, question: Question, nodes: &[String]) -> Checked {
+    pub(super) fn expect_yes(&mut self, question: Question, nodes: &[String]) -> Checked {
         let job = self.begin(question, nodes, PATIENCE);
         self.world.wait(job).map_err(|reasons| Failure::of_oracle("stuck", reasons))
     }

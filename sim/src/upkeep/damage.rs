@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use holdfast::{Code, Condition, Error, GetOptions};
 use tokio::time::{Instant, sleep};
 
+use super::checks::Question;
 use super::{Checked, Upkeep, ensure};
 use crate::client::BUCKET;
 use crate::disk::SimDisk;
@@ -27,6 +28,12 @@ const PATTERNS: [[Option<usize>; 3]; 5] = [
     [Some(1), Some(1), Some(0)],
     [Some(1), Some(1), Some(1)],
 ];
+/// Enough that some have their replicas on any two machines.
+const LATE_KEYS: usize = 12;
+/// The unit in which the index has checksums.
+const BLOCK_BYTES: usize = 4096;
+/// An idle store writes its records into the index after 5 s.
+const CHECKPOINTED_WITHIN: Duration = Duration::from_secs(8);
 const SCRUBBED_WITHIN: Duration = Duration::from_secs(60);
 /// A node has measured its free space, and told its peers.
 const NOTICED_WITHIN: Duration = Duration::from_secs(5);
@@ -57,6 +64,35 @@ impl Upkeep<'_> {
         ensure(self.scrub(SCRUBBED_WITHIN), "stuck", || "a scrub does not end".to_owned())?;
         let lacking = self.world.lacking_bytes();
         ensure(lacking.is_none(), DAMAGE, || format!("a scrub finds all sound, and {lacking:?}"))
+    }
+
+    /// One replica misses some writes, the second one's index rots, and the third is off. The first two must not take those keys for absent.
+    pub(super) fn lose_records(&mut self) -> Checked {
+        let absent = self.any_machine();
+        let mut victims = self.world.nodes();
+        victims.retain(|node| {
+            !absent.contains(node) && self.world.settings_of(node).security.encryption.is_none()
+        });
+        let victim = self.random.pick(&victims);
+        let prefix = format!("late-{}-", self.world.now().as_millis());
+        let names = Vec::from_iter((0..LATE_KEYS).map(|number| format!("{prefix}{number}")));
+        self.expect_yes(Question::Maintenance, &absent)?;
+        self.switch_off(&absent);
+        self.put(names.clone(), 10).map_err(|error| Failure::of_oracle("stuck", error))?;
+        self.world.run_for(CHECKPOINTED_WITHIN);
+        self.switch_off(&self.world.nodes());
+        self.rot_index(&victim, &prefix);
+        absent.iter().chain([&victim]).for_each(|node| self.world.restart(node));
+        let is_absent = self.world.call("c0", async move |client| {
+            let reads = join_all(names.iter().map(|key| client.get(key)));
+            let creates = join_all(names.iter().map(|key| client.put(key, Condition::IfAbsent, 10)));
+            let (reads, creates) = tokio::join!(reads, creates);
+            reads.iter().any(|read| matches!(read, Ok(None))) || creates.iter().any(Result::is_ok)
+        });
+        ensure(!is_absent, DAMAGE, || "a key whose record is lost counts as never written".to_owned())?;
+        self.switch_on();
+        ensure(self.scrub(SCRUBBED_WITHIN), "stuck", || "a scrub does not end".to_owned())?;
+        self.recover()
     }
 
     /// First all disks are full, then all but one machine hang, and then they are off. No write may be acknowledged.
@@ -116,6 +152,20 @@ impl Upkeep<'_> {
             fire("chunk-rots", 1);
             self.world.disk(&node).edit(&format!("uploads/{upload}"), |bytes| bytes[OFFSETS[chunk]] ^= 3);
         }
+    }
+
+    /// Flips bits in each block of a node's index that shows `text`.
+    fn rot_index(&mut self, node: &str, text: &str) {
+        self.world.note(&format!("the index of {node} rots"));
+        self.world.expect_misreading(node);
+        self.world.disk(node).edit("heads.redb", |bytes| {
+            for block in bytes.chunks_mut(BLOCK_BYTES).skip(1) {
+                if memchr::memmem::find(block, text.as_bytes()).is_some() {
+                    fire("index-rots", 1);
+                    block[block.len() / 2] ^= 3;
+                }
+            }
+        });
     }
 
     /// The client verifies the bytes against the object's hash.

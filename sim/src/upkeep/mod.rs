@@ -49,9 +49,10 @@ pub(crate) const CALLS: [(&str, usize); 11] = [
 ];
 
 /// The names of the operator's procedures in plans. Each begins on a healthy cluster of at least four machines.
-pub const PROCEDURES: [&str; 14] = [
+pub const PROCEDURES: [&str; 15] = [
     "drain",
     "damage",
+    "lose_records",
     "rotate",
     "pause",
     "lose_disk",
@@ -188,6 +189,7 @@ impl Upkeep<'_> {
             "grow" => self.grow(),
             "lose_disk" => self.lose_disk(),
             "damage" => self.damage(),
+            "lose_records" => self.lose_records(),
             "outage" => self.outage(),
             "resize" => self.resize(),
             "end_maintenance" => self.end_maintenance(),
