@@ -235,7 +235,9 @@ impl<'a> Rights<'a> {
 
     /// Whether a listing shows the object's metadata.
     pub(super) fn may_see(self, shown: &Shown) -> bool {
-        self.to("read").is_ok_and(|grant| grant.covers(shown).is_ok())
+        // A link that is limited to one size still lists its files' metadata.
+        let width = self.link().and_then(|link| link.width);
+        Self { width, ..self }.to("read").is_ok_and(|grant| grant.covers(shown).is_ok())
             || shown.is_public && self.link().is_none() && self.model.settings(self.name.0).object_acls
     }
 
