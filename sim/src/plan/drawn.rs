@@ -189,8 +189,8 @@ impl Plan {
     }
 }
 
-/// What only large objects meet, at the time of one of them: a node loses power while chunks come in, or what it has of
-/// them rots.
+/// What only large objects meet, at the time of one of them: a node loses power while chunks come in, cannot sync them,
+/// or what it has of them rots.
 pub(super) fn faults_of_uploads(plan: &Plan, mut random: Random) -> Vec<PlannedFault> {
     let times: Vec<u64> = plan.ops.iter().filter(|op| op.is_large()).map(|op| op.at_ms).collect();
     if times.is_empty() {
@@ -214,6 +214,11 @@ pub(super) fn faults_of_uploads(plan: &Plan, mut random: Random) -> Vec<PlannedF
             let at_ms = plan.time_ms / 2 + random.below(plan.time_ms / 2);
             faults.push(PlannedFault { at_ms, lasts_ms: 1, fault: fault.clone() });
         }
+    }
+    if random.one_in(3) {
+        let node = random.pick(&plan.node_names());
+        let fault = Fault::Disk { node, fault: DiskFault::SyncError, files: FileKind::Uploads, one_in: 1 };
+        faults.push(PlannedFault { at_ms: random.pick(&times), lasts_ms: 500, fault });
     }
     faults
 }
