@@ -13,6 +13,8 @@ use crate::seeds::sweep_family;
 /// These need faults, which the exact model's calm plans lack.
 const OF_OUTAGES: [&str; 5] =
     ["Code::Unavailable", "Code::Timeout", "Code::OutcomeUnknown", "Code::DiskFull", "Code::Integrity"];
+/// The API looks a version up first, so a leader misses it only after a concurrent purge.
+const OF_RACES: &str = "Refusal::NoSuchVersion";
 /// These need 4,096 gaps among one key's versions, a version whose copies are all lost, and races, which calm plans lack.
 const OUT_OF_REACH: [&str; 4] =
     ["Refusal::TooManyGaps", "Refusal::Lost", "Refusal::Outdated", "Refusal::Marker"];
@@ -46,6 +48,19 @@ fn assert_refused(sum: &Sum, names: impl IntoIterator<Item = impl AsRef<str>>) {
     assert_eq!(Vec::from_iter(missing), [""; 0], "these refusals never occur");
 }
 
+/// A client sees only a denial's code, so each has a coverage point in the node.
+fn assert_denied(sum: &Sum, denials: impl IntoIterator<Item = String>) {
+    let unreached = sum.reach.missing();
+    for denial in denials {
+        let sentence = format!("a request is refused with {denial}");
+        assert!(
+            sim::reach::all_points().iter().any(|point| point.sentence == sentence),
+            "{denial} has no coverage point"
+        );
+        assert!(unreached.iter().all(|point| point.sentence != sentence), "{denial} never occurs");
+    }
+}
+
 #[test]
 fn every_caller_makes_every_call_and_meets_every_refusal() {
     let sum = sweep_family(Family::Api);
@@ -59,19 +74,16 @@ fn every_caller_makes_every_call_and_meets_every_refusal() {
     codes.retain(|code| code != "Code::Internal" && !OF_OUTAGES.contains(&code.as_str()));
     assert_refused(&sum, codes);
     assert_refused(&sum, variants_of("core/src/error.rs", "Reason"));
-    let unreached = sum.reach.missing();
     let mut denials = variants_of("core/src/access/decide.rs", "Denial");
     denials.extend(variants_of("core/src/access/decide.rs", "ImageDenial"));
     denials.extend(variants_of("core/src/versions/change.rs", "Refusal"));
-    denials.retain(|denial| !OUT_OF_REACH.contains(&denial.as_str()));
-    for denial in denials {
-        let sentence = format!("a request is refused with {denial}");
-        assert!(
-            sim::reach::all_points().iter().any(|point| point.sentence == sentence),
-            "{denial} has no coverage point"
-        );
-        assert!(unreached.iter().all(|point| point.sentence != sentence), "{denial} never occurs");
-    }
+    denials.retain(|denial| !OUT_OF_REACH.contains(&denial.as_str()) && denial != OF_RACES);
+    assert_denied(&sum, denials);
+}
+
+#[test]
+fn a_leader_refuses_a_version_that_was_purged_meanwhile() {
+    assert_denied(&sweep_family(Family::Versions), [OF_RACES.to_owned()]);
 }
 
 #[test]

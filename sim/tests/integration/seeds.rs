@@ -27,7 +27,7 @@ const WALKS: u64 = 16;
 const STEPS: usize = 3;
 const EDITS_A_STEP: usize = 3;
 /// `everything_is_drawn` runs these families, each as a whole, and the shares run the others.
-const TALLIED: [Family; 3] = [Family::Api, Family::Procedures, Family::TwoSites];
+const TALLIED: [Family; 4] = [Family::Api, Family::Procedures, Family::TwoSites, Family::Versions];
 /// The canary must be found within so many seeds.
 const CANARY_SEEDS: u64 = 16;
 
