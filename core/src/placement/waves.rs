@@ -44,7 +44,19 @@ impl Layout {
     /// Urgent moves do not wait: those away from a node that is in trouble, and those that at least double the copies.
     /// Any other begins when all of its next replicas answer. One with a node in trouble may not end, and is not counted.
     pub fn in_waves(
+        self,
+        last: &Self,
+        wave: u16,
+        answers: impl Fn(NodeId) -> bool,
+        is_troubled: impl Fn(NodeId) -> bool,
+    ) -> Self {
+        self.in_waves_despite(&PartitionSet::default(), last, wave, answers, is_troubled)
+    }
+
+    /// As [`Self::in_waves`], without counting the `stuck` moves. Those wait for unreadable objects, perhaps for ever.
+    pub fn in_waves_despite(
         mut self,
+        stuck: &PartitionSet,
         last: &Self,
         wave: u16,
         answers: impl Fn(NodeId) -> bool,
@@ -59,7 +71,7 @@ impl Layout {
                 self.queued.insert(partition, goal.clone());
                 place.clone_from(was);
             } else {
-                moving += u16::from(is_calm(&place.replicas, goal));
+                moving += u16::from(is_calm(&place.replicas, goal) && !stuck.contains(partition));
             }
         }
         // Not one by one: whoever copies walks over all keys for each group that begins.

@@ -51,6 +51,17 @@ fn moves_of_a_node_in_trouble_do_not_wait_and_keep_no_others_waiting() {
 }
 
 #[test]
+fn stuck_moves_go_on_and_keep_no_others_waiting() {
+    let (first, planned) = draining();
+    let now = planned.in_waves(&first, 10, all, none);
+    let stuck = Partition::all().filter(|at| now.partition(*at).next.is_some()).collect();
+    let next = now.clone().in_waves_despite(&stuck, &now, 10, all, none);
+    assert_eq!(moving(&next), 20);
+    assert!(stuck.iter().all(|at| next.partition(at) == now.partition(at)));
+    assert_eq!(next.clone().in_waves_despite(&stuck, &next, 10, all, none), next);
+}
+
+#[test]
 fn moves_to_a_silent_node_wait_for_it() {
     let (first, planned) = draining();
     let now = planned.in_waves(&first, 10, |node| node != NodeId(1), |node| node == NodeId(1));
