@@ -21,6 +21,9 @@ use crate::local::LocalBlobs;
 
 /// What a record names somebody has, who may only be away for a moment.
 const NAMED_PATIENCE: Duration = Duration::from_secs(10);
+/// A background copy is retried, so it waits only for a connection that is coming up. During a repair one replica never
+/// answers, and each corrupt object would otherwise delay the copies behind it.
+const COPY_PATIENCE: Duration = Duration::from_millis(500);
 /// Chunks that are fetched at a time for one upload.
 const FETCHES: usize = 4;
 
@@ -53,7 +56,8 @@ impl Sealer {
 
     /// Has all bytes of a body that a record names, whatever is here of them.
     pub(crate) async fn restore(&self, body: &LargeBody, is_copy: bool) -> Result<(), UploadError> {
-        let fetching = Fetching { patience: NAMED_PATIENCE, is_copy, needs_proof: false };
+        let patience = if is_copy { COPY_PATIENCE } else { NAMED_PATIENCE };
+        let fetching = Fetching { patience, is_copy, needs_proof: false };
         match self.seal(body, fetching).await {
             Err(
                 UploadError::Mismatch
