@@ -108,6 +108,18 @@ pub struct KeyRange {
     pub until: Option<Bytes>,
 }
 
+impl KeyRange {
+    /// The range that holds this stored key and no other. Keys are UTF-8, so none has the byte 255.
+    pub fn only(key: Bytes) -> Self {
+        let after = match key.split_last() {
+            Some((0, rest)) => rest.to_vec(),
+            Some((last, rest)) => [rest, &[last - 1, u8::MAX]].concat(),
+            None => Vec::new(),
+        };
+        Self { after: after.into(), until: Some(key) }
+    }
+}
+
 /// Where two replicas may hold different things, in order, by all ranges of each. Everywhere, if those of one do not
 /// begin with the first, or do not ascend.
 pub fn differing(own: &[Summary], theirs: &[Summary]) -> Vec<KeyRange> {

@@ -419,6 +419,11 @@ impl Authorizer {
         }
     }
 
+    /// Whether [`Self::check_admin`] would pass. Logs no refusal.
+    pub fn is_admin(&self, principal: &Principal) -> bool {
+        if self.is_enforced { *principal.caller() == Caller::Admin } else { !self.is_foreign_page(principal) }
+    }
+
     /// Errors if access is open, and the caller is a page of another site.
     pub fn check_page(&self, principal: &Principal) -> Result<(), Error> {
         if self.is_foreign_page(principal) { Err(self.logged(principal, FOREIGN_PAGE)) } else { Ok(()) }

@@ -1,7 +1,7 @@
 //! Chunks of large objects that are damaged on this node, or gone: known until another replica's have taken their
 //! place, so that nobody is told meanwhile that all is whole.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,6 +55,11 @@ impl Damage {
     /// Whether no chunk waits for repair.
     pub fn is_nothing(&self) -> bool {
         self.chunks.lock().is_empty()
+    }
+
+    /// The objects that have such chunks.
+    pub fn objects(&self) -> BTreeSet<ObjectName> {
+        self.chunks.lock().values().map(|body| body.name.clone()).collect()
     }
 
     /// The partitions that lack something here.

@@ -298,7 +298,7 @@ impl AntiEntropy {
             true => vec![KeyRange::default()],
             false => self.ranges.differing_ranges(view, &mut doubtful).await,
         };
-        let Copied { complete, pages, is_refused } = self.copier.copy(view, doubtful, ranges).await;
+        let Copied { complete, pages, is_refused, .. } = self.copier.copy(view, doubtful, ranges).await;
         let ms = began.elapsed().as_millis();
         tracing::debug!(
             complete = complete.len(),
@@ -374,12 +374,14 @@ impl AntiEntropy {
         }
         let caught_up = view.as_ref().map(|view| self.rebalancer.has_caught_up(view)).unwrap_or_default();
         view.iter().for_each(|view| self.cluster.witness().sees_copied(&view.layout, &caught_up));
+        let stuck = view.as_ref().map(|view| self.rebalancer.stuck(view)).filter(|stuck| !stuck.is_empty());
         let checked = asked.confirm_within_ms.map(|ms| self.on_check(Duration::from_millis(ms)));
         v1::CensusReply {
             layout_version: view.as_ref().map_or(0, |view| view.layout.version),
             placement_id: view.as_ref().map_or(0, |view| view.placement_id()),
             complete: Bytes::copy_from_slice(self.complete_here(&self.census.lock()).as_bytes()),
             caught_up: Bytes::copy_from_slice(caught_up.as_bytes()),
+            stuck: stuck.map(|stuck| Bytes::copy_from_slice(stuck.as_bytes())).unwrap_or_default(),
             digests: digests.into(),
             full: self.store.is_full(),
             cut_off: view.is_some_and(|view| {

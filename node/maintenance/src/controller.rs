@@ -23,7 +23,7 @@ use crate::members::{follow, new_member, refuse_zones};
 use crate::presence::Presence;
 use crate::repair_guard::RepairGuard;
 use crate::reporter::Reporter;
-use crate::survey::Survey;
+use crate::survey::{Moves, Survey};
 
 /// While something moves, how often it is asked whether it has arrived.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -133,8 +133,9 @@ impl Controller {
             tracing::warn!("{why}");
         }
         presence.refused_zones = refusal;
+        let Moves { caught_up, stuck } = self.survey.moves(layout).await;
         // A move whose old replicas are gone must not keep the others from their end.
-        let mut arrived = self.arrived(layout).await;
+        let mut arrived = arrived(layout, &caught_up);
         arrived =
             arrived.iter().filter(|at| has_majority(&layout.partition(*at).replicas, answers)).collect();
         let mut next = Layout::clone(layout);
@@ -161,7 +162,7 @@ impl Controller {
             }
         }
         let is_troubled = |node| silent.contains(&node) || full.contains(&node) || cut_off.contains(&node);
-        let next = next.in_waves(layout, patience.wave, answers, is_troubled);
+        let next = next.in_waves_despite(&stuck, layout, patience.wave, answers, is_troubled);
         if next == **layout {
             presence.settled = settled(layout.version);
             return again;
@@ -212,16 +213,15 @@ impl Controller {
         }
         None
     }
+}
 
-    /// The moving partitions of which every next replica holds everything.
-    async fn arrived(&self, layout: &Layout) -> PartitionSet {
-        let caught_up = self.survey.all_caught_up(layout).await;
-        let has_arrived = |partition: &Partition| {
-            let next = layout.partition(*partition).next.as_ref();
-            next.is_some_and(|next| next.iter().all(|node| caught_up[node].contains(*partition)))
-        };
-        Partition::all().filter(has_arrived).collect()
-    }
+/// The moving partitions of which every next replica holds everything.
+fn arrived(layout: &Layout, caught_up: &BTreeMap<NodeId, PartitionSet>) -> PartitionSet {
+    let has_arrived = |partition: &Partition| {
+        let next = layout.partition(*partition).next.as_ref();
+        next.is_some_and(|next| next.iter().all(|node| caught_up[node].contains(*partition)))
+    };
+    Partition::all().filter(has_arrived).collect()
 }
 
 /// For each member that is gone, the node that answers at its address: its folder was emptied, or its disk replaced, and it

@@ -189,7 +189,7 @@ impl LayoutEditor {
         }
         let known = Layout { nodes: with_registered(layout, &seen), ..layout.clone() };
         let heirs: Vec<NodeId> = there.into_iter().collect();
-        let caught_up = self.survey.all_caught_up(layout).await;
+        let caught_up = self.survey.moves(layout).await.caught_up;
         let has_all = |node: NodeId, partition: Partition| {
             caught_up.get(&node).is_some_and(|partitions| partitions.contains(partition))
         };

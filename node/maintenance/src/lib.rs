@@ -18,6 +18,7 @@ mod layout_editor;
 mod leader_balancer;
 mod led_scan;
 mod members;
+mod misses;
 mod presence;
 mod progress;
 mod range_diff;
@@ -197,6 +198,7 @@ impl Maintenance {
             pacer: pacer.clone(),
             reports: reports.clone(),
             anti_entropy: anti_entropy.clone(),
+            rebalancer: rebalancer.clone(),
             scrubber,
             on_demand,
             repair_holds: Default::default(),

@@ -4,13 +4,14 @@
 //! that was chosen before the move is on one of these, and all that is chosen since comes here by itself. So this node
 //! compares what it holds with what they list, and fetches what it lacks ([`RecordCopier`]).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
 use holdfast_core::background::Amount;
-use holdfast_core::ids::Partition;
+use holdfast_core::ids::{ObjectName, Partition};
 use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Digest;
@@ -27,6 +28,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::fencer::Fencer;
+use crate::misses::Misses;
 use crate::progress::Progress;
 use crate::record_copier::{RETRY_EVERY, RecordCopier, Refusals, Sources};
 
@@ -37,6 +39,8 @@ const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(30);
 /// Partitions that are copied together. All keys are walked over for them; and what has arrived counts at once, also
 /// when the rest is broken off.
 const PARTITIONS_MAX: Limit = Limit::new("copied partitions", 128, 48);
+/// Partitions whose misses are retried at a time.
+const RETRIES_MAX: usize = 16;
 
 /// Keys given up in one commit.
 const KEYS_AT_ONCE: Limit = Limit::new("dropped keys", 32, 1);
@@ -56,6 +60,8 @@ pub(crate) struct Rebalancer {
     progress: Mutex<Progress>,
     /// The configs in which this node holds everything of partitions that move here.
     caught_up: Mutex<BTreeMap<Partition, ConfigVersion>>,
+    /// The arriving partitions whose keys were all compared in this config, with the records that could not be copied.
+    missed: Mutex<BTreeMap<Partition, (ConfigVersion, Misses)>>,
 }
 
 impl Rebalancer {
@@ -71,6 +77,7 @@ impl Rebalancer {
             moving: Notify::default(),
             progress: Mutex::default(),
             caught_up: Mutex::default(),
+            missed: Mutex::default(),
             cluster,
             store,
             fencer,
@@ -97,6 +104,7 @@ impl Rebalancer {
     /// Goes on as long as partitions move here.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut refusals = Refusals::default();
+        let mut passes = 0;
         loop {
             self.moving.notified().await;
             loop {
@@ -108,11 +116,12 @@ impl Rebalancer {
                 let arriving = self.arriving();
                 if refusals.is_over() {
                     let mut is_refused = false;
-                    for some in arriving.chunks(PARTITIONS_MAX.get()) {
+                    for some in &self.batches(&arriving, passes) {
                         is_refused |= self.catch_up(some).await;
                         Workers::did("copied partitions");
                     }
                     refusals.on_fetched(is_refused);
+                    passes += 1;
                 }
                 if self.give_up_left_behind().await && arriving.is_empty() {
                     break;
@@ -120,6 +129,19 @@ impl Rebalancer {
                 sleep(RETRY_EVERY).await;
             }
         }
+    }
+
+    /// The groups of partitions that this pass copies. Retries are slow and mostly fail again, so a pass makes only one group of
+    /// them, and that last.
+    fn batches(&self, arriving: &[Partition], pass: usize) -> Vec<Vec<Partition>> {
+        let Some(view) = self.cluster.view() else { return Vec::new() };
+        let mut missed = self.missed.lock();
+        missed.retain(|partition, (config, _)| view.layout.partition(*partition).config == *config);
+        let (retried, new): (Vec<_>, Vec<_>) =
+            arriving.iter().partition(|partition| missed.contains_key(partition));
+        let mut retries = retried.chunks(RETRIES_MAX);
+        let turn = pass % retries.len().max(1);
+        new.chunks(PARTITIONS_MAX.get()).chain(retries.nth(turn)).map(<[_]>::to_vec).collect()
     }
 
     pub(crate) fn left_behind(&self, view: &ClusterView) -> Vec<Partition> {
@@ -205,6 +227,37 @@ impl Rebalancer {
         &caught_up.keys().copied().filter(has).collect() - &damaged
     }
 
+    /// The partitions that move here, and whose moves cannot end because of single objects: these could not be copied, or are
+    /// corrupt here.
+    pub(crate) fn stuck(&self, view: &ClusterView) -> PartitionSet {
+        let is_current = |partition: Partition, config: ConfigVersion| {
+            let place = view.layout.partition(partition);
+            place.next.is_some() && place.config == config
+        };
+        let mut stuck = PartitionSet::default();
+        if view.layout.partitions.iter().all(|place| place.next.is_none()) {
+            return stuck;
+        }
+        for (partition, (config, _)) in &*self.missed.lock() {
+            if is_current(*partition, *config) {
+                stuck.insert(*partition);
+            }
+        }
+        for partition in self.corrupt_objects().iter().map(ObjectName::partition) {
+            if self.caught_up.lock().get(&partition).is_some_and(|config| is_current(partition, *config)) {
+                stuck.insert(partition);
+            }
+        }
+        stuck
+    }
+
+    /// The objects whose bodies are corrupt on this replica, and not repaired yet.
+    pub(crate) fn corrupt_objects(&self) -> BTreeSet<ObjectName> {
+        let mut names = self.blob_repair.damage.objects();
+        names.extend(self.store.corrupt_bodies());
+        names
+    }
+
     /// Copies what is lacking of these partitions, as far as that is possible now. Answers whether the disk has refused
     /// some of it for lack of room.
     async fn catch_up(&self, partitions: &[Partition]) -> bool {
@@ -218,14 +271,49 @@ impl Rebalancer {
             |partition: &Partition| (*partition, Term::opening(view.layout.partition(*partition).config));
         let promised = self.fencer.promise(partitions.iter().map(opening).collect()).await;
         let partitions: Vec<_> = promised.into_iter().map(|promise| promise.partition).collect();
-        let (mut held, sources) = self.sort_out(&view, partitions).await;
-        let (copied, mut is_refused) = (sources.len(), false);
+        let config = |partition: Partition| view.layout.partition(partition).config;
+        let (mut held, mut sources) = self.sort_out(&view, partitions).await;
+        let mut retried = Vec::new();
+        for (partition, (walked_in, misses)) in &*self.missed.lock() {
+            if let Misses::Keys(keys) = misses
+                && *walked_in == config(*partition)
+                && let Some(nodes) = sources.remove(partition)
+            {
+                retried.push((*partition, nodes, keys.clone()));
+            }
+        }
+        let copied = sources.len();
+        let mut is_refused = false;
         if copied > 0 {
             // All keys: others give up their copies on this word, which short digests are not good enough for.
             let copied = self.copier.copy(&view, sources, vec![KeyRange::default()]).await;
             held.extend(copied.complete);
             is_refused = copied.is_refused;
+            let missed = copied.missed.into_iter();
+            self.missed
+                .lock()
+                .extend(missed.map(|(partition, misses)| (partition, (config(partition), misses))));
         }
+        let retries = retried.into_iter().map(|(partition, nodes, mut keys)| {
+            let view = &view;
+            async move {
+                sometimes!("a move retries only the records that it has missed");
+                let is_refused =
+                    self.copier.retry(view, &Sources::from([(partition, nodes)]), &mut keys).await;
+                (partition, keys, is_refused)
+            }
+        });
+        let mut retries = stream::iter(Vec::from_iter(retries)).buffer_unordered(RETRIES_MAX);
+        while let Some((partition, keys, was_refused)) = retries.next().await {
+            is_refused |= was_refused;
+            if keys.is_empty() {
+                // Only another walk may complete it: a missed body may have moved to another key, as an old version.
+                self.missed.lock().remove(&partition);
+            } else {
+                self.missed.lock().insert(partition, (config(partition), Misses::Keys(keys)));
+            }
+        }
+        self.missed.lock().retain(|partition, _| !held.contains(partition));
         if !held.is_empty() {
             tracing::info!(
                 partitions = held.len(),
@@ -234,7 +322,6 @@ impl Rebalancer {
                 "rebalancing: finished copying incoming partitions"
             );
         }
-        let config = |partition: Partition| view.layout.partition(partition).config;
         self.caught_up.lock().extend(held.into_iter().map(|partition| (partition, config(partition))));
         is_refused
     }

@@ -1,7 +1,7 @@
 //! Compares this replica's keys with what others list, page by page, and fetches what it lacks: for a partition that
 //! moves here, and where the census has found a difference. Where the digest of a page is theirs, nothing is listed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -29,6 +29,8 @@ use node_storage::store::{BallotPage, ReplicaAnswer, ReplicaOp, Store, StoreErro
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::misses::Misses;
+
 /// How long a replica may take for a page, or a record.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Pause before what could not be copied is tried again.
@@ -51,10 +53,21 @@ pub(crate) type Sources = BTreeMap<Partition, Vec<NodeId>>;
 pub(crate) struct Copied {
     /// The partitions of which nothing is lacking any more.
     pub(crate) complete: Vec<Partition>,
+    /// The partitions that were compared to the end, and lack only these records. Empty after a refusal.
+    pub(crate) missed: BTreeMap<Partition, Misses>,
     /// Pages of keys that were walked over: what it cost, however long some disk or peer was waited for.
     pub(crate) pages: u32,
     /// The disk has refused a record for lack of room.
     pub(crate) is_refused: bool,
+}
+
+/// How a walk treats a record that no quorum can read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unavailable {
+    /// Tries again for some seconds.
+    Wait,
+    /// Goes on at once. After a first miss there may be thousands, and waiting for each would stall the worker.
+    Skip,
 }
 
 /// For what the disk had no room.
@@ -110,19 +123,20 @@ pub(crate) struct RecordCopier {
 
 impl RecordCopier {
     /// Walks over the keys of the partitions within `ranges`, and fetches what this node lacks of them. Once the disk
-    /// has refused a record for lack of room, only tombstones of what it holds: these give room.
+    /// has refused a record for lack of room, only tombstones of what it holds: these give room. A record that cannot be
+    /// copied keeps its partition incomplete, but does not end the walk.
     pub(crate) async fn copy(
         &self,
         view: &ClusterView,
         mut sources: Sources,
         mut ranges: Vec<KeyRange>,
     ) -> Copied {
-        let (no_room, mut missed, mut pages) = (&NoRoom::default(), BTreeSet::new(), 0);
+        let no_room = &NoRoom::default();
+        let mut missed = BTreeMap::<Partition, Misses>::new();
+        let mut pages = 0;
         ranges.reverse();
-        let complete = loop {
-            let Some(range) = ranges.pop() else {
-                break sources.into_keys().filter(|partition| !missed.contains(partition)).collect();
-            };
+        let mut compared = loop {
+            let Some(range) = ranges.pop() else { break Vec::from_iter(sources.into_keys()) };
             let Some(now) = self.cluster.view() else { break Vec::new() };
             // Of what damage has taken, this node cannot tell what it lacks: that comes back another way, or waits.
             let lost = self.store.lost();
@@ -149,36 +163,58 @@ impl RecordCopier {
             let (reached, lacks) = compare(self.cluster.me, &own.entries, &told, quorum);
             let lacks = lacks.into_iter().filter(|lack| sources.contains_key(&Partition::of_name(&lack.key)));
             let own_keys = &own.entries;
+            let on_unavailable = if missed.is_empty() { Unavailable::Wait } else { Unavailable::Skip };
             let bring = |lack: Lack| async move {
                 let partition = Partition::of_name(&lack.key);
                 let is_held = || own_keys.binary_search_by(|(key, _)| key.cmp(&lack.key)).is_ok();
                 if no_room.is_for_records() && !is_held() {
-                    return (partition, false);
+                    return (lack.key, false);
                 }
-                (partition, self.bring(&lack, purged[&partition], no_room).await)
+                let is_here = self.bring(&lack, purged[&partition], no_room, on_unavailable).await;
+                (lack.key, is_here)
             };
             let mut brought =
                 futures_util::stream::iter(lacks.map(bring)).buffer_unordered(FETCHES_MAX.get());
-            while let Some((partition, is_here)) = brought.next().await {
+            while let Some((key, is_here)) = brought.next().await {
                 if !is_here {
-                    missed.insert(partition);
+                    missed.entry(Partition::of_name(&key)).or_default().add(&key);
                 }
             }
             drop(brought);
             sometimes!(!missed.is_empty(), "a record that a replica lacks cannot be copied yet");
-            // There may be tombstones further on, and small records.
-            let goes_on = |partition| match no_room.is_for_records() {
-                true => self.store.digest(partition) != Digest::default(),
-                false => no_room.is_for_some(),
-            };
-            sources.retain(|partition, _| !missed.contains(partition) || goes_on(*partition));
+            if no_room.is_for_records() {
+                // Only tombstones fit now, and an empty partition needs none.
+                let is_empty = |partition| self.store.digest(partition) == Digest::default();
+                sources.retain(|partition, _| !(missed.contains_key(partition) && is_empty(*partition)));
+            }
             let Some(after) = reached.or(own.reached) else { continue };
             ranges.push(KeyRange { after, ..range });
             if sources.keys().all(|partition| view.layout.partition(*partition).next.is_some()) {
                 self.pacer.pace_copy(PAGE_COSTS, false).await;
             }
         };
-        Copied { complete, pages, is_refused: no_room.is_for_some() }
+        let is_refused = no_room.is_for_some();
+        let incomplete = Vec::from_iter(compared.extract_if(.., |partition| missed.contains_key(partition)));
+        missed.retain(|partition, _| incomplete.contains(partition) && !is_refused);
+        Copied { complete: compared, missed, pages, is_refused }
+    }
+
+    /// Copies the missed `keys` of the one partition in `sources`, and removes them. The first that fails again goes to the end,
+    /// and ends this attempt: each failure takes seconds. Returns whether the disk has refused it for lack of space.
+    pub(crate) async fn retry(
+        &self,
+        view: &ClusterView,
+        sources: &Sources,
+        keys: &mut VecDeque<Bytes>,
+    ) -> bool {
+        while let Some(key) = keys.pop_front() {
+            let copied = self.copy(view, sources.clone(), vec![KeyRange::only(key.clone())]).await;
+            if copied.complete.is_empty() {
+                keys.push_back(key);
+                return copied.is_refused;
+            }
+        }
+        false
     }
 
     pub(crate) async fn ballots_here(
@@ -224,7 +260,7 @@ impl RecordCopier {
 
     /// Gives the own replica what is chosen for a key. `known`: the last purge that was known before the look.
     /// `false`: that is not possible now.
-    async fn bring(&self, lack: &Lack, known: Term, no_room: &NoRoom) -> bool {
+    async fn bring(&self, lack: &Lack, known: Term, no_room: &NoRoom, on_unavailable: Unavailable) -> bool {
         let Some(name) = name_of(&lack.key) else { return false };
         let (holder, ballot) = lack.highest;
         if no_room.is_for_records() {
@@ -254,6 +290,7 @@ impl RecordCopier {
                     // Whatever comes of it, the next look tells.
                     let _ = self.router.renew(&name, deadline).await;
                 }
+                Found::Unavailable if on_unavailable == Unavailable::Skip => return false,
                 Found::Unavailable => sleep(RETRY_EVERY).await,
             }
         }

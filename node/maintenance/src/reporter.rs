@@ -1,7 +1,7 @@
 //! What nodes tell of themselves when they are asked: how much they hold, when they have checked it, how their clients
 //! fare. For people and for the pace of copying; nothing that is safe or unsafe depends on it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
@@ -16,8 +16,12 @@ use node_storage::store::Store;
 use parking_lot::Mutex;
 
 use crate::anti_entropy::AntiEntropy;
+use crate::rebalancer::Rebalancer;
 use crate::scrub::Scrubber;
 use crate::scrub::on_demand::OnDemandScrub;
+
+/// A report names at most this many corrupt objects. The node's log names all.
+const NAMED_MAX: usize = 10;
 
 /// What a node holds, and how fast it takes more.
 pub(crate) struct Holdings {
@@ -38,6 +42,7 @@ pub(crate) struct Reporter {
     pub(crate) pacer: Arc<CopyPacer>,
     pub(crate) reports: Arc<PeerReports>,
     pub(crate) anti_entropy: Arc<AntiEntropy>,
+    pub(crate) rebalancer: Arc<Rebalancer>,
     pub(crate) scrubber: Arc<Scrubber>,
     pub(crate) on_demand: Arc<OnDemandScrub>,
     /// From the controller: why it does not repair away from a zone.
@@ -103,7 +108,19 @@ impl Reporter {
         let repair_holds = self.repair_holds.lock().clone();
         let corrupt_partitions = self.anti_entropy.corrupt().iter().count() as u32;
         let unix_ms = Some(self.cluster.unix_ms());
-        Some(v1::NodeDetails { corrupt_partitions, repair_holds, unix_ms, ..self.cluster.details() })
+        let stuck = self.cluster.view().map(|view| self.rebalancer.stuck(&view)).unwrap_or_default();
+        // An old version is known to users by its key.
+        let corrupt = self.rebalancer.corrupt_objects().into_iter();
+        let corrupt = BTreeSet::from_iter(corrupt.map(|name| name.origin().map_or(name, |(key, _)| key)));
+        Some(v1::NodeDetails {
+            corrupt_partitions,
+            corrupt_objects: corrupt.len() as u64,
+            corrupt_names: corrupt.iter().take(NAMED_MAX).map(ToString::to_string).collect(),
+            stuck_partitions: stuck.iter().count() as u32,
+            repair_holds,
+            unix_ms,
+            ..self.cluster.details()
+        })
     }
 
     /// The latest report of a node.

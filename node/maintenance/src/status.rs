@@ -248,6 +248,9 @@ impl Status {
             }
         });
         status.nodes = nodes.collect();
+        if status.nodes.iter().filter_map(|node| node.details.as_ref()).any(|it| it.stuck_partitions > 0) {
+            status.moves_left_ms = 0;
+        }
         name_folders(&mut status.nodes);
         crate::risks::assess(&view, &mut status);
         status

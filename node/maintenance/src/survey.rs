@@ -14,6 +14,15 @@ use node_cluster::registry::RegistryView;
 
 use crate::anti_entropy::AntiEntropy;
 
+/// The progress of the moving partitions.
+#[derive(Default)]
+pub(crate) struct Moves {
+    /// For each next replica, the partitions of which it holds everything.
+    pub(crate) caught_up: BTreeMap<NodeId, PartitionSet>,
+    /// The partitions that wait for unreadable objects.
+    pub(crate) stuck: PartitionSet,
+}
+
 /// Asks the nodes on behalf of the controller and of operators.
 pub(crate) struct Survey {
     pub(crate) cluster: Arc<Cluster>,
@@ -83,20 +92,20 @@ impl Survey {
         Some(next.but_for(layout, is_disputed))
     }
 
-    /// By next replica, the moving partitions of which it holds everything.
-    pub(crate) async fn all_caught_up(&self, layout: &Layout) -> BTreeMap<NodeId, PartitionSet> {
+    /// Asks the next replicas of all moving partitions how far they are.
+    pub(crate) async fn moves(&self, layout: &Layout) -> Moves {
         let asked: BTreeSet<NodeId> =
             layout.partitions.iter().flat_map(|place| place.next.iter().flatten()).copied().collect();
+        let answers = asked.into_iter().map(async |node| (node, self.ask_census(node).await));
         let placement_id = layout.placement_id();
-        let answers =
-            asked.into_iter().map(async |node| (node, self.ask_caught_up(node, placement_id).await));
-        join_all(answers).await.into_iter().collect()
-    }
-
-    /// Nothing, where the node counts by another layout.
-    async fn ask_caught_up(&self, node: NodeId, placement_id: u64) -> PartitionSet {
-        let current = self.ask_census(node).await.filter(|reply| reply.placement_id == placement_id);
-        current.and_then(|reply| PartitionSet::from_bytes(&reply.caught_up).ok()).unwrap_or_default()
+        let mut moves = Moves::default();
+        for (node, reply) in join_all(answers).await {
+            // An answer under another layout says nothing about these moves.
+            let reply = reply.filter(|reply| reply.placement_id == placement_id).unwrap_or_default();
+            moves.caught_up.insert(node, PartitionSet::from_bytes(&reply.caught_up).unwrap_or_default());
+            moves.stuck = &moves.stuck | &PartitionSet::from_bytes(&reply.stuck).unwrap_or_default();
+        }
+        moves
     }
 
     async fn ask_census(&self, node: NodeId) -> Option<v1::CensusReply> {

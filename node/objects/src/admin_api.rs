@@ -166,6 +166,11 @@ impl AdminApi {
         status.backups_unix_ms = settings.document.backups.clone().into_iter().collect();
         status.settings_bytes = settings.bytes as u64;
         status.machine = self.machine.as_ref().map(|machine| machine.borrow().clone());
+        if !self.authorizer.is_admin(&context.principal) {
+            // A monitor may not list objects.
+            let details = status.nodes.iter_mut().filter_map(|node| node.details.as_mut());
+            details.for_each(|details| details.corrupt_names.clear());
+        }
         (self.examine)(&mut status);
         Ok(status)
     }

@@ -15,11 +15,16 @@ pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
     findings.extend(clock(node, report));
     let Some(details) = &node.details else { return findings };
     findings.extend(scrub(node, report, details));
-    if details.corrupt_partitions > 0 {
-        findings.push(Finding::critical(
-            "corruption",
-            format!("{} has unrepaired corruption in {} partitions", name_of(node), details.corrupt_partitions),
-            "if this lasts, no replica is intact: the node's log names the objects, which you must restore or delete",
+    findings.extend(corruption(node, details));
+    if details.stuck_partitions > 0 {
+        findings.push(Finding::warning(
+            "move-stuck",
+            format!(
+                "{} partitions cannot finish moving to {}, because some of their objects cannot be read",
+                details.stuck_partitions,
+                name_of(node)
+            ),
+            "if this lasts, restore or delete the objects that the findings of corruption name",
         ));
     }
     findings.extend(details.repair_holds.iter().map(|(zone, reason)| {
@@ -32,6 +37,26 @@ pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
         )
     }));
     findings
+}
+
+fn corruption(node: &NodeStatus, details: &NodeDetails) -> Option<Finding> {
+    if details.corrupt_partitions == 0 {
+        return None;
+    }
+    let mut problem =
+        format!("{} has unrepaired corruption in {} partitions", name_of(node), details.corrupt_partitions);
+    // Quoted and escaped, since a key is a user's text.
+    let names = Vec::from_iter(details.corrupt_names.iter().map(|name| format!("{name:?}")));
+    if !names.is_empty() {
+        let unnamed = details.corrupt_objects.saturating_sub(names.len() as u64);
+        let rest = if unnamed == 0 { String::new() } else { format!(" and {unnamed} more") };
+        problem = format!("{problem}, of the objects {}{rest}", names.join(", "));
+    }
+    Some(Finding::critical(
+        "corruption",
+        problem,
+        "if this lasts, no replica is intact: the node's log names the objects, which you must restore or delete",
+    ))
 }
 
 fn presence(node: &NodeStatus, now_unix_ms: u64) -> Option<Finding> {

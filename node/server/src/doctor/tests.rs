@@ -67,6 +67,7 @@ fn each_fault_has_one_finding() {
     assert_eq!(found(|it| report(it).clock_offset_ms = DAY_MS), "warning clock");
     assert_eq!(found(|it| report(it).scrubbed_ms_ago = Some(20 * DAY_MS)), "warning scrub");
     assert_eq!(found(|it| details(it).corrupt_partitions = 1), "critical corruption");
+    assert_eq!(found(|it| details(it).stuck_partitions = 1), "warning move-stuck");
     assert_eq!(found(|it| details(it).secrets.as_mut().unwrap().id = "other".into()), "warning rotation");
 }
 

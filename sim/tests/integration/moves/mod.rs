@@ -6,3 +6,4 @@ mod growth;
 mod load;
 mod lost_nodes;
 mod outages;
+mod unreadable_objects;

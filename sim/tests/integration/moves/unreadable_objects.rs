@@ -1,0 +1,110 @@
+//! An object that no replica can read keeps its own partition's move open, and holds up no other move.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use holdfast::{Condition, PutOptions};
+use holdfast_core::ids::{ObjectName, Partition};
+use holdfast_core::placement::Layout;
+use sim::client::{BUCKET, SimClient};
+use sim::{World, WorldOptions, scenario};
+
+const LARGE_BYTES: usize = (1 << 20) + 1_000;
+/// The lowest partitions move first, so these fill the first wave.
+const BAD_PARTITIONS: usize = 5;
+const WAVE: u16 = 2;
+
+fn options() -> WorldOptions {
+    let mut options = WorldOptions { upload_expiry: Duration::from_secs(3600), ..WorldOptions::default() };
+    options.patience.wave = WAVE;
+    options.patience.join_delay = Duration::from_secs(1);
+    options
+}
+
+fn key_in(bucket: &str, partition: Partition) -> String {
+    let is_in = |key: &String| ObjectName::new(bucket, key).unwrap().partition() == partition;
+    (0..).map(|number| format!("bad-{number}")).find(is_in).unwrap()
+}
+
+/// Corrupts every large object of a node, or undoes that.
+fn flip_all(world: &World, node: &str) {
+    let disk = world.disk(node);
+    for file in disk.files().into_iter().filter(|file| file.starts_with("uploads/")) {
+        disk.edit(&file, |bytes| bytes[100] ^= 1);
+    }
+}
+
+fn bodies_on(world: &World, node: &str) -> BTreeSet<Vec<u8>> {
+    let disk = world.disk(node);
+    let files = disk.files().into_iter().filter(|file| file.starts_with("uploads/"));
+    files.map(|file| disk.durable(&file).unwrap()).collect()
+}
+
+fn wait_for(world: &mut World, what: &str, is_so: impl Fn(&Layout) -> bool) {
+    let limit = world.now() + Duration::from_secs(60);
+    while !is_so(&world.layout().unwrap()) {
+        assert!(world.now() < limit, "not after a minute: {what}");
+        world.run_for(Duration::from_millis(500));
+    }
+}
+
+scenario!(later_waves_pass_moves_that_wait_for_corrupt_objects, options(), |world| {
+    world.wait_whole();
+    let bad = Vec::from_iter(Partition::all().take(BAD_PARTITIONS));
+    for key in bad.iter().map(|partition| key_in(BUCKET, *partition)) {
+        world.call("c0", async move |client| client.put(&key, Condition::Always, LARGE_BYTES).await.unwrap());
+    }
+    world.run_for(Duration::from_secs(1));
+    let intact = bodies_on(world, "n0");
+    world.nodes().iter().for_each(|node| flip_all(world, node));
+
+    world.add_node(&options());
+    wait_for(world, "moves begin", |layout| layout.moves() > 0);
+    let planned = world.layout().unwrap();
+    let stuck = Vec::from_iter(bad.into_iter().filter(|partition| planned.is_to_move(*partition)));
+    assert!(stuck.len() >= usize::from(WAVE), "the first wave has a readable partition");
+    wait_for(world, "other partitions arrive", |layout| layout.moves() + 6 <= planned.moves());
+    let layout = world.layout().unwrap();
+    assert!(stuck.iter().all(|partition| layout.partition(*partition).next.is_some()), "a move has ended");
+    let status = world.call("c0", async |client| client.status_of("n0").await.unwrap());
+    assert_eq!(status.moves_left_ms, 0, "the status promises an end");
+
+    flip_all(world, "n1");
+    wait_for(world, "readable objects arrive", |layout| stuck.iter().all(|at| !layout.is_to_move(*at)));
+    let copied = bodies_on(world, "n3");
+    assert_eq!(copied.len(), stuck.len());
+    assert!(copied.is_subset(&intact), "a corrupt body was copied");
+});
+
+// The overwrite moves the corrupt body to a side register, which the new replica's first walk has not seen.
+scenario!(a_missed_body_is_still_missed_once_it_is_an_old_version, options(), |world| {
+    const VERSIONED: &str = "versioned";
+    let put_all = |world: &mut World, bytes: usize| {
+        world.call("c0", async move |client| {
+            for partition in Partition::all().take(BAD_PARTITIONS) {
+                let key = key_in(VERSIONED, partition);
+                client.raw().put(VERSIONED, &key, vec![7; bytes], PutOptions::default()).await.unwrap();
+            }
+        });
+        world.run_for(Duration::from_secs(1));
+    };
+    let is_new_node_stuck = |world: &mut World| {
+        let status =
+            async |client: SimClient| client.only("n3").cluster_status_with_warnings().await.unwrap();
+        let (_, warnings) = world.call("c0", status);
+        warnings.iter().any(|warning| warning.contains("cannot finish moving") && warning.contains("n3"))
+    };
+    world.wait_whole();
+    world.call("c0", async |client| {
+        client.raw().configure_bucket(VERSIONED, "versioning = true").await.unwrap();
+    });
+    put_all(world, LARGE_BYTES);
+    world.nodes().iter().for_each(|node| flip_all(world, node));
+    world.add_node(&options());
+    world.run_for(Duration::from_secs(10));
+    assert!(is_new_node_stuck(world));
+
+    put_all(world, 1);
+    world.run_for(Duration::from_secs(10));
+    assert!(is_new_node_stuck(world), "the new replica claims to have everything");
+});

@@ -1,0 +1,69 @@
+// A disk is replaced while some objects are corrupt on both other replicas.
+
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import { createSecrets } from "../harness/cluster.mjs";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, MIB, startServers } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
+
+// A page has 4,096 keys, so about ten keys of the corrupt objects' partitions are on the second.
+const GOOD_OBJECTS = 5000;
+const BAD_KEYS = Array.from({ length: 12 }, (_, number) => `bad ${String(number).padStart(2, "0")}`);
+
+function corruptLargeObjects({ folder }) {
+  for (const name of readdirSync(join(folder, "uploads"))) {
+    const path = join(folder, "uploads", name);
+    const bytes = readFileSync(path);
+    bytes[100] ^= 1;
+    writeFileSync(path, bytes);
+  }
+}
+
+test("corrupt objects are named, and a new disk gets all others", async (t) => {
+  const scope = Scope.of(t);
+  const servers = await startServers(scope, 3, { secrets: await createSecrets(scope) });
+  const [first, second, replaced] = servers;
+  const monitor = await first.cliOf((await first.json("key", "create", "watcher", "--role=monitor")).token);
+  await first.cli.run("bucket", "create", "b");
+  for (const key of BAD_KEYS) await first.put(`b/${key}`, randomBytes(MIB + 1));
+  await forEachNumber(GOOD_OBJECTS, (number) => first.put(`b/good/${number}`, "x"), 64);
+  await first.cli.run("cluster", "wait", "--timeout=3m");
+
+  await replaced.stop();
+  rmSync(replaced.folder, { recursive: true });
+  corruptLargeObjects(first);
+  corruptLargeObjects(second);
+  await replaced.start();
+
+  const status = () => first.json("cluster", "status");
+  const recordsOn = ({ nodes }, { url }) => nodes.find((node) => node.reachable && node.client_url === url)?.report?.records;
+  await until("the new disk lacks only the corrupt objects", async () => {
+    const now = await status();
+    return recordsOn(now, first) - recordsOn(now, replaced) === BAD_KEYS.length;
+  });
+  await until("only their partitions still move", async () => (await status()).partitions.moving <= BAD_KEYS.length);
+  const named = /of the objects "b\/bad 00", .*"b\/bad 09" and 2 more/;
+  await until("the status names them", async () => named.test(await first.cli.run("cluster", "status")));
+  let stuck;
+  await until("the status says that moves are stuck", async () => {
+    stuck = await status();
+    return stuck.findings.some(({ code }) => code === "move-stuck");
+  });
+  assert.ok(stuck.partitions.moving > 0, "a move has ended without its object");
+  assert.equal(stuck.moves_left_ms, 0);
+  const monitored = await monitor.run("cluster", "status", "--json");
+  assert.match(monitored, /unrepaired corruption/);
+  assert.doesNotMatch(monitored, /bad 0/);
+
+  await first.put(`b/${BAD_KEYS[0]}`, "restored");
+  for (const key of BAD_KEYS.slice(1)) await first.cli.run("rm", `b/${key}`);
+  await first.cli.run("cluster", "wait", "--nodes=3", "--timeout=3m");
+  const isGone = ({ code }) => code !== "corruption" && code !== "move-stuck";
+  await until("no finding is left", async () => (await status()).findings.every(isGone));
+  assert.equal((await replaced.object("GET", `b/${BAD_KEYS[0]}`)).text, "restored");
+});
