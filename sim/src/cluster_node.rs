@@ -163,6 +163,7 @@ pub(crate) fn settings(nodes: usize, zone: &str, lease_ttl: Duration) -> Setting
         checkpoint_quiet: Duration::from_secs(5),
         upload_expiry: Duration::from_secs(60),
         copy_rate: None,
+        repair: node::config::RepairSettings::default(),
         tombstone_expiry: Duration::from_secs(60),
         scrub_every: Duration::from_secs(604_800),
         patience: Patience {

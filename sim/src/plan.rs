@@ -163,6 +163,9 @@ pub struct Plan {
     /// How many partitions move at a time.
     #[serde(default = "wave")]
     pub wave: u16,
+    /// Whether a new disk waits for any repair that the other disks do faster, however short it is.
+    #[serde(default)]
+    pub spreads_repair: bool,
     /// How long nodes' disks take, until they are healed.
     #[serde(default)]
     pub disk_latency: Option<Latency>,
@@ -536,6 +539,7 @@ impl Plan {
             processes_max: self.processes_max(),
             disk_latency: self.disk_latency,
             copy_rate: None,
+            direct_repair_max: Duration::from_secs(if self.spreads_repair { 0 } else { 3600 }),
             encrypted: self.encrypted.filter(|_| self.released.is_none()),
             security: Security {
                 hook_hosts: if self.has_hooks() { crate::receiver::hosts() } else { Default::default() },

@@ -10,4 +10,4 @@ mod throttle;
 pub use amount::Amount;
 pub use foreground::{Foreground, Strain};
 pub use scrub::scrub_rest;
-pub use throttle::{CopyTime, Throttle, copy_time};
+pub use throttle::{CopyTime, RATE_MIN, REPAIR_RATE_DEFAULT, Throttle, copy_time, repair_time};

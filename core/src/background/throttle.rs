@@ -7,7 +7,9 @@ use core::time::Duration;
 use super::{Amount, Strain};
 
 /// Whatever clients suffer, copying must end: 250 small records a second, or a terabyte in a day and a half.
-const RATE_MIN: u64 = 8 << 20;
+pub const RATE_MIN: u64 = 8 << 20;
+/// The default floor for degraded partitions: about a third of what a hard disk writes.
+pub const REPAIR_RATE_DEFAULT: u64 = 64 << 20;
 /// What one node takes in where nobody else wants anything, on two processors (`cargo xtask bench --grow`).
 const RATE_IDLE: u64 = 128 << 20;
 /// Once clients have suffered, the rate grows by one part in so many at each look.
@@ -51,6 +53,11 @@ impl Throttle {
     /// How long after something of this cost the next may begin.
     pub fn time_for(&self, cost: u64) -> Duration {
         time_for(cost, self.rate)
+    }
+
+    /// As [`Self::time_for`], for a repair, which never goes below `repair_rate`.
+    pub fn time_for_repair(&self, cost: u64, repair_rate: u64) -> Duration {
+        time_for(cost, self.rate.max(repair_rate))
     }
 
     /// So much was copied in the time since the last look, while clients of the whole cluster had this strain.
@@ -97,6 +104,12 @@ pub fn copy_time(arriving: impl IntoIterator<Item = (Amount, Option<u64>)>) -> C
         let at = |rate| MOVE_TAKES.saturating_add(time_for(amount.cost(), rate).max(limited));
         CopyTime { idle: longest.idle.max(at(RATE_IDLE)), busy: longest.busy.max(at(RATE_MIN)) }
     })
+}
+
+/// How long a disk takes to receive `amount` at its `repair_rate`, within the operator's limit.
+pub fn repair_time(amount: Amount, repair_rate: u64, bytes_per_s_max: Option<u64>) -> Duration {
+    let limited = bytes_per_s_max.map_or(Duration::ZERO, |rate| time_for(amount.bytes, rate));
+    time_for(amount.cost(), repair_rate).max(limited)
 }
 
 fn time_for(cost: u64, rate: u64) -> Duration {

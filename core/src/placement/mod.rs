@@ -7,7 +7,7 @@
 //! Where the registry has forgotten a layout and holds another one instead, `fork` makes
 //! one that follows both. Where most copies of something are gone for good, `loss` goes on with those that are left.
 //! `restore` keeps layouts from data folders that are older than they are. `repair` decides when an absent node is given
-//! up, and `stop` whether nodes may be stopped.
+//! up, `spread` whether its replacement waits for that repair, and `stop` whether nodes may be stopped.
 
 mod assign;
 mod change;
@@ -22,6 +22,7 @@ mod repair;
 mod reroute;
 mod restore;
 mod risk;
+mod spread;
 mod stop;
 mod targets;
 mod waves;
@@ -34,6 +35,7 @@ pub use plan::{PlanError, REPLICATION_MAX, first_layout};
 pub use repair::{Hold, Repair, receivable_bytes};
 pub use restore::Restore;
 pub use risk::{Placements, Risk, Space};
+pub use spread::RepairPace;
 pub use stop::{ClockSpan, Occupant, Window};
 pub use waves::WAVE_DEFAULT;
 pub use zones::{Crowding, keep_zones_apart};

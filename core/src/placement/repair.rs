@@ -62,6 +62,9 @@ impl Layout {
 }
 
 impl Repair<'_> {
+    /// Clients write on during a repair, so a disk needs this much of what it is to receive.
+    pub(super) const HEADROOM_PERCENT: u64 = 125;
+
     /// Clears the mark `Away` in `wanted` wherever waiting is better. Returns the reasons, by zone.
     pub fn restrain(&self, wanted: &mut BTreeMap<NodeId, Member>) -> BTreeMap<String, Hold> {
         let zones = self.layout.given_up_by(wanted);
@@ -112,12 +115,17 @@ impl Repair<'_> {
         let planned = next_layout_sparing(layout, members, layout.replication, self.full, |_| true);
         // Nothing moves then, and the planner reports why.
         let Ok(planned) = planned else { return Ok(()) };
-        // Clients write on meanwhile. A new disk, however, must get what its predecessor held.
-        let percent = if absent.iter().all(|node| self.replaced.contains(node)) { 100 } else { 125 };
+        // A new disk must get what its predecessor held.
+        let is_replaced = absent.iter().all(|node| self.replaced.contains(node));
+        self.check_fit(&planned, if is_replaced { 100 } else { Self::HEADROOM_PERCENT })
+    }
+
+    /// Checks that each disk has space for `percent` of what it receives under `planned`.
+    pub(super) fn check_fit(&self, planned: &Layout, percent: u64) -> Result<(), Hold> {
         let mut missing_bytes = 0u64;
         // An empty node is part of no quorum yet, so filling it refuses no put.
-        for node in layout.held().into_keys().filter(|node| self.answering.contains(node)) {
-            let needed_bytes = self.incoming_bytes(&planned, node)?.saturating_mul(percent) / 100;
+        for node in self.layout.held().into_keys().filter(|node| self.answering.contains(node)) {
+            let needed_bytes = self.incoming_bytes(planned, node)?.saturating_mul(percent) / 100;
             if needed_bytes > 0 {
                 let usable_bytes = self.usable_bytes.get(&node).ok_or(Hold::Unknown)?;
                 missing_bytes = missing_bytes.saturating_add(needed_bytes.saturating_sub(*usable_bytes));

@@ -10,7 +10,7 @@ use holdfast_core::background::Amount;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::sometimes;
 use holdfast_core::upload::{Incomplete, ranges};
-use node_cluster::{Cluster, CopyPacer};
+use node_cluster::{Cluster, CopyPacer, Purpose};
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
 use node_storage::uploads::UploadError;
@@ -121,9 +121,12 @@ impl Sealer {
         let fetch = |index| async move {
             if is_copy {
                 let bytes = body.shape().bytes_of(index);
-                self.pacer
-                    .pace_copy(Amount::chunk(bytes.end - bytes.start), self.blobs.is_awaited(body.upload))
-                    .await;
+                let purpose = if self.blobs.is_awaited(body.upload) {
+                    Purpose::Awaited
+                } else {
+                    self.pacer.purpose_of(body.name.partition())
+                };
+                self.pacer.pace_copy(Amount::chunk(bytes.end - bytes.start), purpose).await;
             }
             if !self.store.has_room_for_files() {
                 return Err(UploadError::DiskFull);

@@ -14,7 +14,7 @@ mod view;
 
 pub use layouts::{Cluster, HasVoted, is_forked, is_outdated, no_layout};
 pub use own_clock::{CLOCK_REMEDY, OwnClock};
-pub use pacer::CopyPacer;
+pub use pacer::{CopyPacer, CopyRates, Purpose};
 pub use peers::Peers;
 pub use reports::{PeerReports, in_ms};
 pub use restore::{check_restored, is_foreign, stored_layout};

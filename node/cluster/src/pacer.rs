@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_core::background::{Amount, Foreground, Strain, Throttle};
-use holdfast_core::ids::NodeId;
+use holdfast_core::ids::{NodeId, Partition};
 use holdfast_proto::v1;
 use node_env::pace::Pace;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-use crate::ClusterView;
 use crate::reports::PeerReports;
+use crate::{Cluster, ClusterView};
 
 /// How often the nodes are asked how their clients fare, while something is copied.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -25,6 +25,26 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(10);
 const AHEAD_MAX: Duration = Duration::from_millis(60);
 /// A node that has said that it copies is taken to go on for so long.
 const COPIES_FOR: Duration = Duration::from_secs(1);
+
+/// The operator's bounds on copying to this node, per second.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CopyRates {
+    /// No copying exceeds this many bytes.
+    pub copy_max: Option<u64>,
+    /// Repair yields to clients only down to this [cost](Amount::cost).
+    pub repair_min: u64,
+}
+
+/// Why something is copied, which decides how far it yields to clients.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Purpose {
+    /// A client waits for the copy, so it does not yield.
+    Awaited,
+    /// The copy restores redundancy.
+    Repair,
+    /// The data has all its replicas, and only changes its place.
+    Rebalancing,
+}
 
 /// How long this node's clients wait, and whether something in the cluster may be the cause.
 #[derive(Default)]
@@ -48,9 +68,10 @@ struct Spell {
 
 /// Paces everything that is copied to this node.
 pub struct CopyPacer {
-    me: NodeId,
+    cluster: Arc<Cluster>,
     reports: Arc<PeerReports>,
     limit: Pace,
+    repair_rate: u64,
     latencies: Mutex<Latencies>,
     copied_bytes: AtomicU64,
     /// Held while waiting, so that later callers go by the rate of their time.
@@ -58,15 +79,16 @@ pub struct CopyPacer {
 }
 
 impl CopyPacer {
-    /// `limit`: the operator's copy rate.
-    pub fn new(me: NodeId, reports: Arc<PeerReports>, limit: Pace) -> Self {
+    /// A pacer that has seen no clients yet.
+    pub fn new(cluster: Arc<Cluster>, reports: Arc<PeerReports>, rates: CopyRates) -> Self {
         Self {
             latencies: Mutex::default(),
             copied_bytes: AtomicU64::default(),
             spell: tokio::sync::Mutex::default(),
-            me,
+            limit: Pace::new(rates.copy_max),
+            repair_rate: rates.repair_min,
+            cluster,
             reports,
-            limit,
         }
     }
 
@@ -108,10 +130,26 @@ impl CopyPacer {
         self.limit.bytes_per_s()
     }
 
-    /// Waits until so much more may be copied here. What `is_awaited` by a client does not give way to clients.
-    pub async fn pace_copy(&self, amount: Amount, is_awaited: bool) {
+    /// The floor of repair.
+    pub fn repair_rate(&self) -> u64 {
+        self.repair_rate
+    }
+
+    /// Why this node copies records of a partition. If it is a replica already, it repairs its own copy.
+    pub fn purpose_of(&self, partition: Partition) -> Purpose {
+        let Some(view) = self.cluster.view() else { return Purpose::Repair };
+        let is_replica = view.layout.partition(partition).replicas.contains(&self.cluster.me);
+        if is_replica || view.layout.is_repair(partition, |node| self.cluster.peers.links.is_healthy(node)) {
+            Purpose::Repair
+        } else {
+            Purpose::Rebalancing
+        }
+    }
+
+    /// Waits until so much more may be copied here.
+    pub async fn pace_copy(&self, amount: Amount, purpose: Purpose) {
         self.limit.take(amount.bytes).await;
-        if is_awaited {
+        if purpose == Purpose::Awaited {
             return;
         }
         let mut spell = self.spell.lock().await;
@@ -130,7 +168,7 @@ impl CopyPacer {
                 .refresh_reports(Duration::ZERO, v1::Report { copying: true, ..v1::Report::default() })
                 .await;
             let mut strains = self.reports.strains();
-            strains.insert(self.me, self.strain());
+            strains.insert(self.cluster.me, self.strain());
             let since = |(node, strain): (&NodeId, &Strain)| Some(strain.since(*spell.strains.get(node)?));
             let strain = strains.iter().filter_map(since).fold(Strain::default(), |all, one| all + one);
             spell.throttle.on_look(spell.cost, now - spell.looked_at, strain);
@@ -139,7 +177,11 @@ impl CopyPacer {
         if spell.paid_at > now + AHEAD_MAX {
             sleep_until(spell.paid_at).await;
         }
-        spell.paid_at = spell.paid_at.max(now) + spell.throttle.time_for(amount.cost());
+        let time = match purpose {
+            Purpose::Repair => spell.throttle.time_for_repair(amount.cost(), self.repair_rate),
+            Purpose::Awaited | Purpose::Rebalancing => spell.throttle.time_for(amount.cost()),
+        };
+        spell.paid_at = spell.paid_at.max(now) + time;
         spell.cost += amount.cost();
     }
 }

@@ -8,6 +8,7 @@ use futures_util::{StreamExt as _, stream};
 use holdfast_core::background::Amount;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::sometimes;
+use node_cluster::Purpose;
 use node_env::Workers;
 use node_storage::store::StoreError;
 use tokio::time::sleep;
@@ -46,7 +47,7 @@ async fn repair(copier: &RecordCopier, name: ObjectName) {
         let Some(body) = copy.and_then(|(_, record)| record.object()?.body().inline().cloned()) else {
             continue;
         };
-        pacer.pace_copy(Amount::record(body.len() as u64), false).await;
+        pacer.pace_copy(Amount::record(body.len() as u64), Purpose::Repair).await;
         if store.repair_body(&name, Some(body)).await.is_ok() {
             sometimes!("a corrupt body is repaired from a replica");
             tracing::info!(%name, from = %node, "repaired a corrupt body");

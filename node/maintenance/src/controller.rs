@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::limit::Period;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::{Layout, Leaving, Member, has_majority, next_layout_sparing};
 use holdfast_core::sometimes;
@@ -32,6 +33,8 @@ pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
 const LOOK_ANYWAY: Duration = Duration::from_secs(5);
 /// No move is given up for nodes that have been silent for a shorter time: a node that has just started hears nobody.
 const SILENT_FOR: Duration = Duration::from_millis(500);
+/// A new disk waits no longer for a repair by the others, which may never end. A full 16 TB disk is rebuilt in ten hours.
+const NEW_DISK_WAIT_MAX: Period = Period::of_seconds("wait of a new disk", 86_400, 40);
 
 /// How patient the planning is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,6 +53,8 @@ pub(crate) struct Controller {
     pub(crate) survey: Arc<Survey>,
     pub(crate) anti_entropy: Arc<AntiEntropy>,
     pub(crate) reporter: Arc<Reporter>,
+    /// See [`crate::MaintenanceOptions::direct_repair_max`].
+    pub(crate) direct_repair_max: Duration,
 }
 
 impl Controller {
@@ -146,11 +151,15 @@ impl Controller {
         // What has been copied would be thrown away, and what is queued forgotten: a moment later it might be planned
         // to go elsewhere.
         let is_too_early = next.movable(answers) != next.movable(|node| !silent.contains(&node));
-        let settled = |version| (!is_too_early).then(|| (version, answering.clone(), full.clone()));
+        let guard = RepairGuard { layout: &next, ..guard };
+        let mut waiting = guard.waiting_nodes(&self.reporter, &nodes, &stuck, self.direct_repair_max).await;
+        waiting.retain(|node| !presence.is_so_for(*node, true, NEW_DISK_WAIT_MAX.get(), &mut again));
+        let spared = &full | &waiting;
+        let settled = |version| (!is_too_early).then(|| (version, answering.clone(), spared.clone()));
         if is_too_early {
             next = served(&next);
         } else if nodes != next.nodes || settled(layout.version) != presence.settled {
-            match next_layout_sparing(&next, &nodes, next.replication, &full, answers) {
+            match next_layout_sparing(&next, &nodes, next.replication, &spared, answers) {
                 Ok(planned) => next = planned,
                 Err(error) => {
                     if presence.complaint != error.to_string() {

@@ -80,6 +80,8 @@ pub struct MaintenanceOptions {
     pub accept_loss: Arc<AtomicBool>,
     /// The planner's delays.
     pub patience: Patience,
+    /// A new disk that would take longer to restore redundancy waits until the other disks have done so.
+    pub direct_repair_max: Duration,
 }
 
 /// The running workers. Dropping it stops them.
@@ -208,6 +210,7 @@ impl Maintenance {
             survey: survey.clone(),
             anti_entropy: anti_entropy.clone(),
             reporter: reporter.clone(),
+            direct_repair_max: options.direct_repair_max,
         };
         workers.start("controller", controller.run(options.patience));
         let checker = Arc::new(Checker {

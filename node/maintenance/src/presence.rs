@@ -26,7 +26,7 @@ pub(crate) struct Presence {
     pub(crate) complaint: String,
     /// And about zones that the layout does not follow.
     pub(crate) refused_zones: Option<String>,
-    /// The layout that is as it should be, while the first nodes are there and the others' disks are full.
+    /// The layout that is as it should be, while the first nodes are there and the others are to receive nothing.
     pub(crate) settled: Option<(u64, BTreeSet<NodeId>, BTreeSet<NodeId>)>,
 }
 

@@ -18,7 +18,7 @@ use holdfast_core::register::Digest;
 use holdfast_core::register::ranges::KeyRange;
 use holdfast_core::sometimes;
 use holdfast_core::term::{ConfigVersion, Term};
-use node_cluster::{Cluster, ClusterView};
+use node_cluster::{Cluster, ClusterView, Purpose};
 use node_env::Workers;
 use node_replication::{BlobRepair, CopyPacer};
 use node_storage::name_of;
@@ -41,11 +41,22 @@ const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(30);
 const PARTITIONS_MAX: Limit = Limit::new("copied partitions", 128, 48);
 /// Partitions whose misses are retried at a time.
 const RETRIES_MAX: usize = 16;
+/// Rebalancing waits for this many attempts at a repair whose sources do not answer.
+const REPAIR_RETRIES_MAX: usize = 10;
 
 /// Keys given up in one commit.
 const KEYS_AT_ONCE: Limit = Limit::new("dropped keys", 32, 1);
 /// So many are given up for what one costs to copy.
 const KEYS_PER_COPY: u64 = 8;
+
+/// The outcome of one pass over the arriving partitions.
+#[derive(Default)]
+struct Pass {
+    /// The disk had no space for something.
+    is_refused: bool,
+    /// A repair is due, and comes before anything else.
+    is_interrupted: bool,
+}
 
 /// Copies partitions that move here, and drops those that have moved away.
 pub(crate) struct Rebalancer {
@@ -105,6 +116,7 @@ impl Rebalancer {
     pub(crate) async fn run(self: Arc<Self>) {
         let mut refusals = Refusals::default();
         let mut passes = 0;
+        let mut repair_retries = 0;
         loop {
             self.moving.notified().await;
             loop {
@@ -115,13 +127,13 @@ impl Rebalancer {
                 // may be able to then.
                 let arriving = self.arriving();
                 if refusals.is_over() {
-                    let mut is_refused = false;
-                    for some in &self.batches(&arriving, passes) {
-                        is_refused |= self.catch_up(some).await;
-                        Workers::did("copied partitions");
-                    }
-                    refusals.on_fetched(is_refused);
+                    let pass = self.copy_once(&arriving, passes, &mut repair_retries).await;
+                    refusals.on_fetched(pass.is_refused);
                     passes += 1;
+                    if pass.is_interrupted {
+                        sleep(RETRY_EVERY).await;
+                        continue;
+                    }
                 }
                 if self.give_up_left_behind().await && arriving.is_empty() {
                     break;
@@ -131,9 +143,58 @@ impl Rebalancer {
         }
     }
 
-    /// The groups of partitions that this pass copies. Retries are slow and mostly fail again, so a pass makes only one group of
-    /// them, and that last.
-    fn batches(&self, arriving: &[Partition], pass: usize) -> Vec<Vec<Partition>> {
+    /// Goes once through the arriving partitions. `repair_retries` counts the passes that were ended for the same repairs.
+    async fn copy_once(&self, arriving: &[Partition], number: usize, repair_retries: &mut usize) -> Pass {
+        let mut pass = Pass::default();
+        let repairs = self.repairs_among(arriving);
+        if repairs.is_empty() {
+            *repair_retries = 0;
+        }
+        for some in &self.batches(arriving, &repairs, number) {
+            if some.iter().any(|partition| repairs.contains(*partition)) {
+                pass.is_refused |= self.catch_up(some).await;
+            } else {
+                let left = self.repairs_among(&self.arriving());
+                let is_untried = |partition| !self.missed.lock().contains_key(&partition);
+                if left.iter().any(is_untried) && *repair_retries < REPAIR_RETRIES_MAX {
+                    *repair_retries += 1;
+                    return Pass { is_interrupted: true, ..pass };
+                }
+                tokio::select! {
+                    biased;
+                    is_refused = self.catch_up(some) => pass.is_refused |= is_refused,
+                    () = self.until_repair_beyond(&left) => {
+                        *repair_retries = 0;
+                        return Pass { is_interrupted: true, ..pass };
+                    }
+                }
+            }
+            Workers::did("copied partitions");
+        }
+        pass
+    }
+
+    /// The partitions whose moves restore redundancy.
+    fn repairs_among(&self, arriving: &[Partition]) -> PartitionSet {
+        let Some(view) = self.cluster.view() else { return PartitionSet::default() };
+        arriving.iter().copied().filter(|partition| self.copier.is_repair(&view, *partition)).collect()
+    }
+
+    /// Ends when a degraded partition begins to move here that is not among the `known` ones. A walk for rebalancing can take
+    /// hours, and is given up for it.
+    async fn until_repair_beyond(&self, known: &PartitionSet) {
+        loop {
+            sleep(RETRY_EVERY).await;
+            if !(&self.repairs_among(&self.arriving()) - known).is_empty() {
+                sometimes!("rebalancing is interrupted for a repair");
+                return;
+            }
+        }
+    }
+
+    /// The groups of partitions that this pass copies, `repairs` first. Retries are slow and mostly fail again, so a pass makes
+    /// only one group of them, and that last.
+    fn batches(&self, arriving: &[Partition], repairs: &PartitionSet, pass: usize) -> Vec<Vec<Partition>> {
         let Some(view) = self.cluster.view() else { return Vec::new() };
         let mut missed = self.missed.lock();
         missed.retain(|partition, (config, _)| view.layout.partition(*partition).config == *config);
@@ -141,7 +202,10 @@ impl Rebalancer {
             arriving.iter().partition(|partition| missed.contains_key(partition));
         let mut retries = retried.chunks(RETRIES_MAX);
         let turn = pass % retries.len().max(1);
-        new.chunks(PARTITIONS_MAX.get()).chain(retries.nth(turn)).map(<[_]>::to_vec).collect()
+        let (urgent, other): (Vec<Partition>, Vec<_>) =
+            new.into_iter().partition(|partition| repairs.contains(*partition));
+        let new = urgent.chunks(PARTITIONS_MAX.get()).chain(other.chunks(PARTITIONS_MAX.get()));
+        new.chain(retries.nth(turn)).map(<[_]>::to_vec).collect()
     }
 
     pub(crate) fn left_behind(&self, view: &ClusterView) -> Vec<Partition> {
@@ -188,7 +252,10 @@ impl Rebalancer {
             keys += forgotten.len();
             for some in forgotten.chunks(KEYS_AT_ONCE.get()) {
                 self.pacer
-                    .pace_copy(Amount { records: some.len() as u64 / KEYS_PER_COPY, bytes: 0 }, false)
+                    .pace_copy(
+                        Amount { records: some.len() as u64 / KEYS_PER_COPY, bytes: 0 },
+                        Purpose::Rebalancing,
+                    )
                     .await;
                 self.store.apply_all(some.to_vec()).await;
             }

@@ -22,7 +22,7 @@ use holdfast_core::term::{Ballot, Term};
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
-use node_cluster::{Cluster, ClusterView};
+use node_cluster::{Cluster, ClusterView, Purpose};
 use node_replication::{Acceptor, CopyPacer, Found, QuorumReader, Router, copy_of, digest_of};
 use node_storage::name_of;
 use node_storage::store::{BallotPage, ReplicaAnswer, ReplicaOp, Store, StoreError};
@@ -189,14 +189,23 @@ impl RecordCopier {
             }
             let Some(after) = reached.or(own.reached) else { continue };
             ranges.push(KeyRange { after, ..range });
-            if sources.keys().all(|partition| view.layout.partition(*partition).next.is_some()) {
-                self.pacer.pace_copy(PAGE_COSTS, false).await;
+            if let Some(first) = sources.keys().next()
+                && sources.keys().all(|partition| view.layout.partition(*partition).next.is_some())
+            {
+                let purpose =
+                    if self.is_repair(view, *first) { Purpose::Repair } else { Purpose::Rebalancing };
+                self.pacer.pace_copy(PAGE_COSTS, purpose).await;
             }
         };
         let is_refused = no_room.is_for_some();
         let incomplete = Vec::from_iter(compared.extract_if(.., |partition| missed.contains_key(partition)));
         missed.retain(|partition, _| incomplete.contains(partition) && !is_refused);
         Copied { complete: compared, missed, pages, is_refused }
+    }
+
+    /// Whether the move of this partition restores redundancy.
+    pub(crate) fn is_repair(&self, view: &ClusterView, partition: Partition) -> bool {
+        view.layout.is_repair(partition, |node| self.cluster.peers.links.is_healthy(node))
     }
 
     /// Copies the missed `keys` of the one partition in `sources`, and removes them. The first that fails again goes to the end,
@@ -338,7 +347,8 @@ impl RecordCopier {
         known: Term,
         no_room: &NoRoom,
     ) -> bool {
-        self.pacer.pace_copy(Amount::record(record.body_len() as u64), false).await;
+        let purpose = self.pacer.purpose_of(name.partition());
+        self.pacer.pace_copy(Amount::record(record.body_len() as u64), purpose).await;
         let (sender, receiver) = oneshot::channel();
         let op = ReplicaOp::Install { name: name.clone(), ballot, record: Arc::new(record), known };
         self.acceptor.submit_record(op, move |answer| {

@@ -27,7 +27,6 @@ use std::time::Duration;
 
 use node_blobs::Blobs;
 use node_cluster::Cluster;
-use node_env::pace::Pace;
 use node_env::{Env, Workers};
 use node_storage::store::Store;
 use prometheus_client::metrics::counter::Counter;
@@ -50,7 +49,7 @@ pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer, Write};
 pub use node_blobs::LocalBlobs;
 pub use node_blobs::{BlobRepair, Damage};
 pub use node_blobs::{BlobReplicator, NewChunk};
-pub use node_cluster::CopyPacer;
+pub use node_cluster::{CopyPacer, CopyRates};
 pub use node_cluster::{PeerReports, in_ms};
 pub use peer_service::PeerService;
 pub use promise::Promise;
@@ -89,19 +88,18 @@ pub struct Replication {
 }
 
 impl Replication {
-    /// `upload_expiry`: how long an abandoned upload is kept. `copy_rate`: the limit of background copying, in bytes
-    /// per second. Errors if the uploads folder cannot be made.
+    /// `upload_expiry`: how long an abandoned upload is kept. Errors if the uploads folder cannot be made.
     pub fn start(
         env: &Env,
         cluster: &Arc<Cluster>,
         store: &Store,
         upload_expiry: Duration,
-        copy_rate: Option<u64>,
+        rates: CopyRates,
     ) -> io::Result<Self> {
         let (cluster, store, audit) = (|| cluster.clone(), || store.clone(), || Audit(env.witness.clone()));
         let repairs = Arc::new(Semaphore::new(REPAIRS_MAX));
         let reports = Arc::new(PeerReports::new(cluster()));
-        let pacer = Arc::new(CopyPacer::new(cluster().me, reports.clone(), Pace::new(copy_rate)));
+        let pacer = Arc::new(CopyPacer::new(cluster(), reports.clone(), rates));
 
         let blobs = Arc::new(Blobs::open(env, &cluster(), &store(), &pacer, &repairs, upload_expiry)?);
         let backlog = Arc::new(Backlog::new(cluster().me, env.ambient.clone()));

@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::claim::{Claim, check_level, check_predecessor, keep_gate};
 use crate::config::{ClientTls, Settings};
-use crate::engine::{Engine, EngineParts};
+use crate::engine::{Engine, EngineOptions, EngineParts};
 use crate::env::{Env, Listener, tasks};
 use crate::host::Host;
 use crate::http::{ClientPort, StoreCheck, serve_connections};
@@ -225,8 +225,10 @@ async fn serve_once(
     let export =
         |otlp| Exporter::new(otlp, secured.outbound.clone(), env.ambient.clone(), (&settings.cluster, me));
     let (tracer, mut exporter) = settings.telemetry.otlp.as_ref().map(export).unzip();
-    let engine = Engine::start_behind(parts, claim.gate.clone(), tracer, settings.machine.waits_for_zones)
-        .map_err(ServeError::Layout)?;
+    let options =
+        EngineOptions { waits_for_zones: settings.machine.waits_for_zones, repair: settings.repair };
+    let engine =
+        Engine::start_behind(parts, claim.gate.clone(), tracer, options).map_err(ServeError::Layout)?;
 
     let entry = NodeEntry {
         client_url: addresses.client_url,

@@ -57,6 +57,7 @@ impl Plan {
             join_delay_ms: 30_000,
             out_after_ms: PATIENT_MS,
             wave: random.fork("wave").pick(&[ALL_AT_ONCE, ALL_AT_ONCE, 384, WAVE_DEFAULT]),
+            spreads_repair: random.fork("spread").pick(&[false, true]),
             disk_latency: random.fork("disk latency").pick(&[
                 None,
                 Some(Latency::ORDINARY),

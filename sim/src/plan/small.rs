@@ -99,6 +99,7 @@ impl Plan {
             join_delay_ms: super::join_delay_ms(),
             out_after_ms: PATIENT_MS,
             wave: ALL_AT_ONCE,
+            spreads_repair: false,
             disk_latency: random.pick(&[None, Some(Latency::ORDINARY)]),
             last_act: None,
             without: [Phase::LastAct].into(),

@@ -117,6 +117,8 @@ pub struct WorldOptions {
     pub disk_latency: Option<Latency>,
     /// Bytes a second that a node copies at most of what moves to it; `None`: no limit.
     pub copy_rate: Option<u64>,
+    /// The setting `direct-repair-s`.
+    pub direct_repair_max: Duration,
     /// The nodes' security settings, such as [`crate::cluster_node::secured`].
     pub security: node::config::Security,
     /// Every third node encrypts its folder, beginning with the one of this number.
@@ -150,6 +152,7 @@ impl Default for WorldOptions {
             processes_max: 48,
             disk_latency: None,
             copy_rate: None,
+            direct_repair_max: Duration::from_secs(3600),
             security: node::config::Security::default(),
             encrypted: None,
         }

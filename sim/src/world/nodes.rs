@@ -39,6 +39,7 @@ impl World {
         settings.tombstone_expiry = options.upload_expiry;
         settings.patience = options.patience;
         settings.copy_rate = options.copy_rate;
+        settings.repair.direct_max = options.direct_repair_max;
         settings.security = options.security.clone();
         settings.security.encryption = (options.encrypted == Some(self.nodes.len() % 3)).then(disk_keys);
         // So that it meets whatever else goes wrong.

@@ -11,6 +11,7 @@ use node_objects::ImageSettings;
 use super::amount::{ByteCount, Secret};
 use super::input::{LogFormat, SettingsInput};
 use super::machine::MachineSettings;
+use super::repair::RepairSettings;
 use crate::config::security::Security;
 use crate::config::telemetry::Telemetry;
 use crate::engine::Patience;
@@ -101,6 +102,8 @@ pub struct Settings {
     pub upload_expiry: Duration,
     /// Bytes a second that are copied here at most, 64 KiB or more.
     pub copy_rate: Option<u64>,
+    /// How redundancy is restored.
+    pub repair: RepairSettings,
     /// How long a deleted key is remembered, 1 s to 1 year.
     pub tombstone_expiry: Duration,
     /// How often everything on the disk is read again.
@@ -175,6 +178,7 @@ impl Settings {
         let security = Security::check(&input)?;
         let telemetry = Telemetry::check(&input)?;
         let machine = MachineSettings::check(&input)?;
+        let repair = RepairSettings::check(&input)?;
         let images = super::images::check(&input, machine.memory)?;
         let disks = machine.disks.len().max(1) as u8;
         let alone = registry == RegistrySettings::Alone;
@@ -257,6 +261,7 @@ impl Settings {
             checkpoint_quiet: Duration::from_secs(checkpoint_quiet_s.into()),
             upload_expiry: Duration::from_secs(upload_expiry_s.into()),
             copy_rate,
+            repair,
             tombstone_expiry: Duration::from_secs(tombstone_expiry_s.into()),
             scrub_every: Duration::from_secs(scrub_every_s.into()),
             patience: Patience {

@@ -194,6 +194,16 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_COPY_RATE", value_name = "BYTES")]
     pub copy_rate: Option<ByteCount>,
 
+    /// Bytes per second that this node copies to restore redundancy, even if that slows clients [default: 64Mi]
+    #[arg(long, env = "HOLDFAST_REPAIR_RATE", value_name = "BYTES")]
+    pub repair_rate: Option<ByteCount>,
+
+    /// If a new disk would need more seconds than this to restore redundancy, the other disks restore it first
+    /// [default: 3600]
+    #[arg(long, env = "HOLDFAST_DIRECT_REPAIR_S", value_name = "SECONDS", value_parser = seconds::parse)]
+    #[serde(deserialize_with = "seconds::deserialize")]
+    pub direct_repair_s: Option<u32>,
+
     /// Seconds that a node may be down before its data is re-replicated to other nodes [default: 600]
     #[arg(long, env = "HOLDFAST_OUT_AFTER_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
@@ -466,6 +476,8 @@ impl SettingsInput {
             join_delay_s: self.join_delay_s.or(other.join_delay_s),
             wave: self.wave.or(other.wave),
             copy_rate: self.copy_rate.or(other.copy_rate),
+            repair_rate: self.repair_rate.or(other.repair_rate),
+            direct_repair_s: self.direct_repair_s.or(other.direct_repair_s),
             out_after_s: self.out_after_s.or(other.out_after_s),
             stop_grace_s: self.stop_grace_s.or(other.stop_grace_s),
             log_format: self.log_format.or(other.log_format),

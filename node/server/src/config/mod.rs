@@ -7,6 +7,7 @@ mod images;
 mod input;
 mod machine;
 mod minio;
+mod repair;
 mod root;
 mod seconds;
 mod security;
@@ -21,6 +22,7 @@ pub use machine::MachineSettings;
 pub use minio::MinioServer;
 pub use node_objects::{HookHosts, ImageSettings};
 pub use node_tls::{AcmeSettings, CertificateFiles, PeerTlsMode};
+pub use repair::RepairSettings;
 pub(crate) use security::access_warning;
 pub use security::{ClientTls, Secrets, Security};
 #[doc(hidden)]

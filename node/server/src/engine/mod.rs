@@ -29,7 +29,7 @@ use node_env::trace::Tracer;
 use node_env::{Ambient, Env, Roster, Workers};
 use node_maintenance::{Maintenance, MaintenanceOptions};
 use node_objects::{LargeBody, Proved};
-use node_replication::{CopyPacer, Replication, Write};
+use node_replication::{CopyPacer, CopyRates, Replication, Write};
 use node_storage::store::Store;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
@@ -73,6 +73,14 @@ pub struct EngineParts {
     pub patience: Patience,
 }
 
+/// The settings that [`EngineParts`] lacks. That struct is released, and cannot gain fields.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct EngineOptions {
+    /// The first layout waits for a zone for each replica.
+    pub(crate) waits_for_zones: bool,
+    pub(crate) repair: crate::config::RepairSettings,
+}
+
 /// Carries out operations, for any caller: access is decided above it. Cheap to clone; dropping the last clone stops
 /// the background workers.
 #[derive(Clone)]
@@ -105,7 +113,7 @@ impl Engine {
     /// Starts serving the cluster from an opened store. Reads the stored layout, so that a node which comes back while
     /// the registry is away serves at once. Errors when that cannot be read.
     pub fn start(parts: EngineParts) -> io::Result<Self> {
-        Self::start_behind(parts, Arc::default(), None, false)
+        Self::start_behind(parts, Arc::default(), None, EngineOptions::default())
     }
 
     /// The same, with the gate that knows this process's incarnation, and what continues peers' traces.
@@ -113,7 +121,7 @@ impl Engine {
         parts: EngineParts,
         gate: Arc<Gate>,
         tracer: Option<Tracer>,
-        waits_for_zones: bool,
+        options: EngineOptions,
     ) -> io::Result<Self> {
         let EngineParts { env, store, .. } = parts;
         let mut life = [0; 8];
@@ -123,10 +131,11 @@ impl Engine {
         let votes = store.clone();
         let has_voted = Box::new(move |partition| votes.promised(partition) != Term::ZERO);
         let cluster = Cluster::open(env.clone(), identity, parts.registry, has_voted)?;
-        let replication =
-            Arc::new(Replication::start(&env, &cluster, &store, parts.upload_expiry, parts.copy_rate)?);
+        let rates = CopyRates { copy_max: parts.copy_rate, repair_min: options.repair.rate };
+        let replication = Arc::new(Replication::start(&env, &cluster, &store, parts.upload_expiry, rates)?);
         let options = MaintenanceOptions {
-            waits_for_zones,
+            waits_for_zones: options.waits_for_zones,
+            direct_repair_max: options.repair.direct_max,
             bootstrap_nodes: parts.bootstrap_nodes,
             replication: parts.replication,
             tombstone_expiry: parts.tombstone_expiry,

@@ -6,4 +6,5 @@ mod growth;
 mod load;
 mod lost_nodes;
 mod outages;
+mod spread_repair;
 mod unreadable_objects;
