@@ -166,6 +166,7 @@ pub(crate) fn settings(nodes: usize, zone: &str, lease_ttl: Duration) -> Setting
         repair: node::config::RepairSettings::default(),
         tombstone_expiry: Duration::from_secs(60),
         scrub_every: Duration::from_secs(604_800),
+        scrub_rotating_every: Duration::from_secs(604_800),
         patience: Patience {
             join_delay: Duration::from_secs(30),
             out_after: Duration::from_secs(600),

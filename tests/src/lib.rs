@@ -12,3 +12,4 @@ pub mod place;
 pub mod ports;
 pub mod process;
 pub mod slow_node;
+pub mod upload_files;

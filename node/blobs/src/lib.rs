@@ -2,11 +2,12 @@
 //!
 //! Each module uses only those after it: `replicator` asks a quorum, `server` answers
 //! as one replica, `repair` replaces damaged chunks, `sealer` makes uploads durable, `fetcher` reads from peers,
-//! and `local` knows which files are still needed.
+//! `sharder` moves named files out of the way, `finder` finds unnamed ones, and `local` knows which files are still needed.
 
 mod aborted;
 mod asking;
 mod fetcher;
+mod finder;
 mod joiner;
 mod kept;
 mod local;
@@ -14,6 +15,7 @@ mod repair;
 mod replicator;
 mod sealer;
 mod server;
+mod sharder;
 mod unnamed;
 
 use std::io;
@@ -36,6 +38,7 @@ use tokio::sync::{OwnedRwLockWriteGuard, Semaphore, oneshot};
 use crate::fetcher::ChunkFetcher;
 use crate::sealer::Sealer;
 use crate::server::{Asker, BlobServer};
+use crate::sharder::Sharder;
 
 pub use local::LocalBlobs;
 pub use repair::{BlobRepair, Damage};
@@ -114,6 +117,9 @@ impl Blobs {
     pub fn start(&self, workers: &mut Workers) {
         workers.start("upload-cleanup", self.local.clone().sweep());
         workers.spawn(self.local.clone().follow_unnamed());
+        let sharder = Arc::new(Sharder { cluster: self.sealer.cluster.clone(), blobs: self.local.clone() });
+        workers.start("file-sharding", sharder.clone().run());
+        workers.spawn(sharder.migrate());
         workers.start("chunk-repair", self.repair.clone().run());
     }
 

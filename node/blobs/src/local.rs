@@ -3,26 +3,26 @@
 //!
 //! Nobody counts references. An upload that comes in is given up when nobody went on with it for a day; one whose
 //! record was replaced stays for a moment, for those who read it. Whatever a crash leaves behind goes the same way,
-//! found at the start.
+//! once the [`Finder`] has found it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::error::Error;
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::limit::{Limit, Period};
-use holdfast_core::record::State;
 use holdfast_core::sometimes;
 use node_env::pulse::Pulse;
 use node_env::{Env, Workers, checked_file, on_disk};
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
-use node_storage::uploads::{Footer, UploadError, Uploads};
+use node_storage::uploads::{Area, Footer, UploadError, Uploads, Verifier};
 use parking_lot::Mutex;
-use tokio::sync::RwLock;
+use tokio::sync::{RwLock, SetOnce};
 
 use crate::LOOK_AGAIN;
+use crate::finder::Finder;
 use crate::kept::KeptBodies;
 use crate::unnamed::{OWNERS_BYTES_MAX, Owned, Unnamed, parse_owners};
 
@@ -32,24 +32,34 @@ const OWNERS_FILE: &str = "upload-owners";
 const IDLE_FOR: Period = Period::of_seconds("idle upload file", 600, 5);
 /// The same for a small one where many are open: clients that have vanished must not keep others out.
 const IDLE_IN_THE_WAY_FOR: Duration = Duration::from_secs(5);
-/// One that is found at a start stays for this part of the expiry at least: a quarter of an hour, of a day.
-const FOUND_FOR_PART: u32 = 96;
 /// How often it is looked whether some are to go.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
+/// Named files wait so long, and then move into their shards together.
+const SHARD_AFTER: Period = Period::of_seconds("move into shards", 10, 1);
+/// Removals that share the syncs of their shards.
+const REMOVALS_AT_ONCE: Limit = Limit::new("files removed at once", 4096, 2);
 /// Claims that nobody has any more are forgotten when there are so many.
 const CLAIMS_KEPT: Limit = Limit::new("unused claims", 64, 1);
 
 /// The bytes of large objects on this node, and which of them are to go.
 pub struct LocalBlobs {
     pub(crate) files: Uploads,
-    store: Store,
+    pub(crate) store: Store,
     kept: KeptBodies,
-    env: Env,
+    pub(crate) env: Env,
     /// How long an upload that nobody goes on with is kept.
-    expiry: Duration,
+    pub(crate) expiry: Duration,
     pub(crate) unnamed: Mutex<Unnamed>,
     /// Ticks while there are some.
     pulse: Arc<Pulse>,
+    /// The named uploads that may be outside their shards.
+    unsharded: Mutex<BTreeSet<UploadId>>,
+    /// Ticks while there are some.
+    shard_pulse: Pulse,
+    /// Held for a batch of moves into shards, so that no file is in two batches.
+    pub(crate) moving: tokio::sync::Mutex<()>,
+    /// Set once the stored owners of unfinished uploads are known again.
+    started: SetOnce<()>,
     /// See [`Self::claim_of`].
     claims: Mutex<BTreeMap<UploadId, Arc<RwLock<()>>>>,
 }
@@ -66,6 +76,10 @@ impl LocalBlobs {
             store,
             env,
             pulse,
+            unsharded: Mutex::default(),
+            shard_pulse: Pulse::new(SHARD_AFTER.get()),
+            moving: tokio::sync::Mutex::default(),
+            started: SetOnce::new(),
             claims: Mutex::default(),
         }
     }
@@ -153,12 +167,24 @@ impl LocalBlobs {
         // A killed process leaves the owners of its last sweep.
         let read =
             on_disk(&self.env, |disk| checked_file::read(disk, OWNERS_FILE, 2 * OWNERS_BYTES_MAX as u64));
-        let mut stored = read.await.ok().flatten().unwrap_or_default();
-        self.find(Some(parse_owners(&stored))).await;
+        let stored = read.await.ok().flatten().unwrap_or_default();
+        let finder = Finder { blobs: &self };
+        finder.find_owned(&parse_owners(&stored)).await;
+        self.started.set(()).expect("there is one sweeper");
+        tokio::join!(finder.find_at_start(), self.remove_when_due(stored));
+    }
+
+    /// Waits until the stored owners are known. A walk before that would take their uploads for abandoned.
+    pub(crate) async fn until_started(&self) {
+        self.started.wait().await;
+    }
+
+    /// `stored`: the contents of the owners' file.
+    async fn remove_when_due(&self, mut stored: String) {
         loop {
             self.pulse.tick().await;
-            for id in self.due() {
-                self.remove_unnamed(id).await;
+            for due in self.due().chunks(REMOVALS_AT_ONCE.get()) {
+                self.remove_all(due).await;
             }
             Workers::did("looked for unneeded files");
             let owners = self.unnamed.lock().owners_text();
@@ -191,8 +217,37 @@ impl LocalBlobs {
         self.release(body.upload);
         if !self.is_named_by(register, body).await && !self.names(body).await {
             sometimes!("a record with an upload comes to a replica that has a newer one");
-            self.on_unnamed(vec![body.upload]);
+            return self.on_unnamed(vec![body.upload]);
         }
+        self.settle_release(body.upload);
+        self.queue_for_shards(vec![body.upload]);
+    }
+
+    /// An upload is named, or durably gone. The next start need not look at it, unless it has lost a record again.
+    pub(crate) fn settle_release(&self, id: UploadId) {
+        if !self.unnamed.lock().contains(id) {
+            self.store.settle_release(id);
+        }
+    }
+
+    /// These uploads are named. Below feature level 5 they stay, and the migration finds them.
+    pub(crate) fn queue_for_shards(&self, ids: Vec<UploadId>) {
+        if !ids.is_empty() && self.files.is_sharded() {
+            self.unsharded.lock().extend(ids);
+            self.shard_pulse.start();
+        }
+    }
+
+    /// Waits for the next uploads to move into their shards. For one caller.
+    pub(crate) async fn next_for_shards(&self) -> Vec<UploadId> {
+        self.shard_pulse.tick().await;
+        std::mem::take(&mut *self.unsharded.lock()).into_iter().collect()
+    }
+
+    /// An upload that no record names was found on the disk, and stays for `time`.
+    pub(crate) fn on_found(&self, id: UploadId, owned: Option<Owned>, time: Duration) {
+        self.unnamed.lock().on_found(id, owned, time);
+        self.pulse.start();
     }
 
     /// Whether a record of the own replica names these bytes: then they are here, or were.
@@ -214,7 +269,7 @@ impl LocalBlobs {
     }
 
     /// The next uploads that no record names any more.
-    fn on_unnamed(&self, ids: Vec<UploadId>) {
+    pub(crate) fn on_unnamed(&self, ids: Vec<UploadId>) {
         for id in ids {
             self.unnamed.lock().on_replaced(id);
             self.pulse.start();
@@ -229,61 +284,23 @@ impl LocalBlobs {
         error.into()
     }
 
-    /// What no record names and nobody has told of: uploads that were coming in in earlier lives of this node, and some
-    /// whose records were replaced. Unless `is_start` their time begins now: records may have been given up a moment
-    /// ago, and an operator may still want those bytes.
-    pub async fn find_unnamed(&self, is_start: bool) {
-        self.find(is_start.then(BTreeMap::new)).await;
-    }
-
-    /// `owners`: those that were stored, at a start.
-    async fn find(&self, mut owners: Option<BTreeMap<UploadId, Owned>>) {
-        let mut all = match self.files.all().await {
-            Ok(all) => all,
-            Err(error) => return drop(self.judged(error)),
-        };
-        all.sort_by_cached_key(|(_, footer)| footer.as_ref().map(|footer| footer.owner.clone()));
-        for (id, footer) in all {
-            if !self.is_named(id, footer.as_ref()).await {
-                sometimes!("a node finds an upload that its last life has left");
-                if owners.as_ref().is_some_and(|owners| !owners.contains_key(&id))
-                    && self.is_superseded(id, footer.as_ref()).await == Some(true)
-                {
-                    self.on_unnamed(vec![id]);
-                    continue;
-                }
-                let left = if owners.is_some() { self.time_left(id).await } else { self.expiry };
-                let owned = match &mut owners {
-                    Some(owners) => owners.remove(&id),
-                    // So that the next start does not take it for a replaced one.
-                    None => footer.map(|footer| Owned { name: footer.owner, bytes: 0 }),
-                };
-                self.unnamed.lock().on_found(id, owned, left);
-                self.pulse.start();
-            }
+    /// Looks at every file, after records were lost: nobody knows which files those have named.
+    pub async fn find_unnamed(&self) {
+        self.until_started().await;
+        for area in [Area::Incoming, Area::Legacy, Area::Shards] {
+            Finder { blobs: self }.find_orphans(area, &|_| true).await;
         }
     }
 
-    /// Whether a finished file is older than its key's last write, as that of a replaced or purged version is.
-    async fn is_superseded(&self, id: UploadId, footer: Option<&Footer>) -> Option<bool> {
-        let (_, record) = self.store.read_aside(&footer?.owner, false).await.ok()??;
-        let changed_unix_ms = match record.state {
-            // A purge may have made an older version current.
-            State::Object(object) if record.versions.is_some() => {
-                object.modified_unix_ms.max(record.history.newest().unix_ms())
-            }
-            State::Object(object) => object.modified_unix_ms,
-            State::Tombstone { deleted_unix_ms } => deleted_unix_ms,
-        };
-        Some(self.files.written_unix_ms(id).await? <= changed_unix_ms)
+    /// Opens a body's file for the scrub.
+    pub async fn verifier(&self, body: &LargeBody) -> Verifier {
+        self.files.verifier(body).await
     }
 
-    /// How long an upload stays that was found at a start. Its time runs on over starts: a node that is started every night would
-    /// keep it for ever. But whoever goes on with it may have waited for this node, and clocks may be wrong.
-    async fn time_left(&self, id: UploadId) -> Duration {
-        let (expiry, now) = (self.expiry, self.env.ambient.unix_ms());
-        let written = self.files.written_unix_ms(id).await.unwrap_or(now);
-        expiry.saturating_sub(Duration::from_millis(now.saturating_sub(written))).max(expiry / FOUND_FOR_PART)
+    /// Looks through the shards for files that no record names, among those for which `is_doubtful` holds.
+    pub async fn find_orphans(&self, is_doubtful: &(dyn Fn(UploadId) -> bool + Sync)) {
+        self.until_started().await;
+        Finder { blobs: self }.find_orphans(Area::Shards, is_doubtful).await;
     }
 
     /// Whether a version of its owner names an upload. Also when that cannot be read.
@@ -301,24 +318,41 @@ impl LocalBlobs {
         self.is_named(id, Some(&footer)).await.then_some(footer.size)
     }
 
-    async fn remove_unnamed(&self, id: UploadId) {
+    async fn remove_all(&self, due: &[UploadId]) {
+        let mut removed = Vec::new();
+        for &id in due {
+            removed.extend(self.remove_unnamed(id).await.then_some(id));
+        }
+        match self.files.sync_removals(&removed).await {
+            Ok(()) => removed.into_iter().for_each(|id| self.settle_release(id)),
+            Err(error) => drop(self.judged(error)),
+        }
+    }
+
+    /// Returns whether the upload is gone.
+    async fn remove_unnamed(&self, id: UploadId) -> bool {
         // Whoever has it will use it: it is looked at again.
-        let Ok(_claim) = self.claim_of(id).try_write_owned() else { return };
+        let Ok(_claim) = self.claim_of(id).try_write_owned() else { return false };
         if !self.unnamed.lock().take_due(id) {
-            return;
+            return false;
         }
         let footer = match self.files.owner(id).await {
             Ok(footer) => footer,
             Err(UploadError::Absent) => None,
-            Err(error) => return self.remove_later(id, error),
+            Err(error) => {
+                self.remove_later(id, error);
+                return false;
+            }
         };
         if self.is_named(id, footer.as_ref()).await {
-            return self.files.on_named(id);
+            self.files.on_named(id);
+            self.settle_release(id);
+            self.queue_for_shards(vec![id]);
+            return false;
         }
-        match self.files.remove(id).await {
-            Ok(()) => sometimes!("the bytes of an upload that no record names are removed"),
-            Err(error) => self.remove_later(id, error),
-        }
+        let removed = self.files.remove(id).await.map_err(|error| self.remove_later(id, error));
+        sometimes!(removed.is_ok(), "the bytes of an upload that no record names are removed");
+        removed.is_ok()
     }
 
     fn remove_later(&self, id: UploadId, error: UploadError) {

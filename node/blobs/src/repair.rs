@@ -28,9 +28,13 @@ const AGAIN_MAX: Duration = Duration::from_secs(10);
 const MENDED_AT_A_TIME: usize = 4;
 /// More are found again by the next who reads them.
 const KNOWN_MAX: usize = 10_000;
-/// For the node's next life: buckets, keys and chunks.
+/// For the node's next start.
 const FILE: &str = "damaged.json";
 const FILE_BYTES_MAX: u64 = 64 << 20;
+
+/// An entry of [`FILE`]: bucket, key, chunk and upload. Up to 0.3.0 it has no upload, and is of the current version.
+#[derive(serde::Deserialize)]
+struct StoredChunk(String, String, u64, #[serde(default)] String);
 
 /// What is known to be damaged.
 #[derive(Default)]
@@ -257,10 +261,14 @@ impl BlobRepair {
         let text = self.store.ask_aside(move |_| checked_file::read(&*disk, FILE, FILE_BYTES_MAX)).await;
         // Best effort: without it the next scrub finds the same.
         let text = text.ok().and_then(Result::ok).flatten().unwrap_or_default();
-        let known: Vec<(String, String, u64)> = serde_json::from_str(&text).unwrap_or_default();
-        for (bucket, key, index) in known {
-            if let Ok(name) = ObjectName::new(&bucket, &key)
-                && let Ok(Some(body)) = self.blobs.body_of(&name).await
+        let known: Vec<StoredChunk> = serde_json::from_str(&text).unwrap_or_default();
+        for StoredChunk(bucket, key, index, upload) in known {
+            let Ok(name) = ObjectName::new(&bucket, &key) else { continue };
+            let body = match upload.parse() {
+                Ok(upload) => self.blobs.named(&name, upload).await,
+                Err(_) => self.blobs.body_of(&name).await,
+            };
+            if let Ok(Some(body)) = body
                 && index < body.shape().chunks()
             {
                 self.damage.add(&body, index);
@@ -275,7 +283,15 @@ impl BlobRepair {
             let chunks = self.damage.chunks.lock();
             let known: Vec<_> = chunks
                 .iter()
-                .map(|((_, index), body)| (body.name.bucket.as_str(), body.name.key.as_str(), index))
+                .map(|((upload, index), body)| {
+                    let ObjectName { bucket, key } = &body.name;
+                    // Only a folder with shards is never read by an older release.
+                    if self.blobs.files.is_sharded() {
+                        serde_json::json!([bucket.as_str(), key.as_str(), index, upload.to_string()])
+                    } else {
+                        serde_json::json!([bucket.as_str(), key.as_str(), index])
+                    }
+                })
                 .collect();
             if known.is_empty() { String::new() } else { serde_json::to_string(&known).expect("it is text") }
         };

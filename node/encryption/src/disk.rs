@@ -71,6 +71,14 @@ impl Disk for EncryptedDisk {
         self.inner.list(folder)
     }
 
+    fn entries(&self, folder: &str) -> io::Result<node_env::Entries> {
+        self.inner.entries(folder)
+    }
+
+    fn remove_dir(&self, folder: &str) -> io::Result<()> {
+        self.inner.remove_dir(folder)
+    }
+
     fn create_dir(&self, folder: &str) -> io::Result<()> {
         self.inner.create_dir(folder)
     }
@@ -81,6 +89,10 @@ impl Disk for EncryptedDisk {
 
     fn sync_dir(&self, folder: &str) -> io::Result<()> {
         self.inner.sync_dir(folder)
+    }
+
+    fn sync_device(&self) -> io::Result<bool> {
+        self.inner.sync_device()
     }
 
     fn lock(&self) -> io::Result<Box<dyn Send + Sync>> {

@@ -71,6 +71,15 @@ pub trait Disk: Send + Sync + 'static {
     fn open(&self, path: &str, create: bool) -> io::Result<Box<dyn DiskFile>>;
     /// Names of the files in a folder, sorted; empty when there is no such folder.
     fn list(&self, folder: &str) -> io::Result<Vec<String>>;
+    /// The same names in any order, without holding them all. A file that is created or removed meanwhile may be left out.
+    fn entries(&self, folder: &str) -> io::Result<Entries> {
+        Ok(Box::new(self.list(folder)?.into_iter().map(Ok)))
+    }
+    /// Removes an empty folder. Errors if it has files.
+    fn remove_dir(&self, folder: &str) -> io::Result<()> {
+        // Where folders are only a part of their files' names, an empty one does not exist.
+        if self.list(folder)?.is_empty() { Ok(()) } else { Err(io::ErrorKind::DirectoryNotEmpty.into()) }
+    }
     /// Makes a folder and its parents. No error when it is there.
     fn create_dir(&self, folder: &str) -> io::Result<()>;
     /// Removes a file. Errors with `NotFound`.
@@ -83,6 +92,10 @@ pub trait Disk: Send + Sync + 'static {
     }
     /// Makes creations, removals and renames in a folder durable. `""` is the data folder itself.
     fn sync_dir(&self, folder: &str) -> io::Result<()>;
+    /// Makes everything on the file system durable. `false`: this one cannot promise that, and nothing was done.
+    fn sync_device(&self) -> io::Result<bool> {
+        Ok(false)
+    }
     /// Claims the data folder for this process until the returned guard is dropped (or the process ends).
     /// Errors with `WouldBlock` when another process has it.
     fn lock(&self) -> io::Result<Box<dyn Send + Sync>>;
@@ -103,6 +116,9 @@ pub trait Disk: Send + Sync + 'static {
         None
     }
 }
+
+/// The names of the files in a folder.
+pub type Entries = Box<dyn Iterator<Item = io::Result<String>> + Send + Sync>;
 
 /// Waits for as long as the device still needs for what it was told. At once on a real disk.
 pub async fn settle(disk: &dyn Disk) {

@@ -22,7 +22,7 @@ use walkdir::WalkDir;
 use crate::marker::MARKER_FILE;
 
 /// Those that the node reaches through its `Disk`. Others, such as `registry`, are copied as they are.
-const ENCRYPTED_FOLDERS: [&str; 5] = ["wal", "uploads", "joined", "ballast", "acme"];
+const ENCRYPTED_FOLDERS: [&str; 7] = ["wal", "incoming", "bodies", "uploads", "joined", "ballast", "acme"];
 /// Each folder has its own.
 const NOT_COPIED: [&str; 2] = ["lock", "lost+found"];
 const PIECE_BYTES: usize = 64 << 10;

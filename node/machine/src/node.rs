@@ -56,13 +56,26 @@ pub(crate) async fn run(
     }
     real::check_writable(
         &settings.data_dir,
-        &["uploads", "joined", "wal", node_server::store::IDENTITY_FILE, node_server::OWN_FILE],
+        &[
+            "incoming",
+            "bodies",
+            "uploads",
+            "joined",
+            "wal",
+            node_server::store::IDENTITY_FILE,
+            node_server::OWN_FILE,
+        ],
     )?;
     let raw = env.disk.clone();
     let keys = host.disk_keys.borrow().clone();
     env.disk = node_encryption::unlock(env.disk, keys.as_ref(), &*env.ambient)
         .map_err(|why| format!("the data folder {folder} {why}"))?;
     check_standalone(settings, &*env.disk)?;
+    let mut settings = settings.clone();
+    if real::is_rotating(&settings.data_dir) {
+        settings.scrub_every = settings.scrub_rotating_every;
+    }
+    let settings = &settings;
     let capacity = capacity(settings)?;
     let registry = registry_store(settings, &env, &host)?;
     tokio::select! {
@@ -123,7 +136,8 @@ async fn until_removed(env: &Env) {
     while misses < Some(2) {
         let is_missing = node_env::on_disk(env, |disk| {
             let lacks = |(folder, start): (&str, &str)| {
-                disk.list(folder).is_ok_and(|files| !files.iter().any(|file| file.starts_with(start)))
+                let is_found = |file: io::Result<String>| file.map_or(true, |file| file.starts_with(start));
+                disk.entries(folder).is_ok_and(|mut files| !files.any(is_found))
             };
             // A repair sets the index aside under a longer name.
             [("", node_server::store::IDENTITY_FILE), ("", "heads.redb"), ("wal", "")].into_iter().any(lacks)

@@ -156,8 +156,13 @@ impl Maintenance {
 
         let survey = Arc::new(Survey { cluster: cluster(), anti_entropy: anti_entropy.clone() });
 
-        let scrubber =
-            Arc::new(Scrubber::new(env.clone(), store(), blob_repair.clone(), options.scrub_every));
+        let scrubber = Arc::new(Scrubber::new(
+            env.clone(),
+            store(),
+            blob_repair.clone(),
+            blobs.clone(),
+            options.scrub_every,
+        ));
         let on_demand = Arc::new(OnDemandScrub::new(
             store(),
             scrubber.clone(),

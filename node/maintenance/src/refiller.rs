@@ -84,7 +84,7 @@ impl Refiller {
         if was_lost {
             self.accept_loss.store(false, Relaxed);
             // Where a lost record was replaced, nobody knew what bytes it had named.
-            self.blobs.find_unnamed(false).await;
+            self.blobs.find_unnamed().await;
         }
     }
 

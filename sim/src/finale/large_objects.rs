@@ -188,8 +188,8 @@ impl Stage<'_> {
             client.write_chunk(&name, upload, Bytes::from_static(b"some bytes"), &through).await
                 && client.abort(&name, upload, &through).await
         });
-        let path = path_of(key, upload);
-        let holders: Vec<_> = replicas.iter().filter(|node| self.uploads_on(node).contains(&path)).collect();
+        let file = file_of(key, upload);
+        let holders: Vec<_> = replicas.iter().filter(|node| self.uploads_on(node).contains(&file)).collect();
         if is_answered && 2 * holders.len() >= replicas.len() {
             let why = format!("{holders:?} keep the bytes of an upload that was given up");
             return Err(Failure::new("needless bytes", why));
@@ -201,12 +201,18 @@ impl Stage<'_> {
     /// way. If it becomes an object all the same, that has its bytes.
     fn given_up_while_it_is_completed(&mut self, key: &str, node: &str) -> Result<(), Failure> {
         let (upload, once_sealed) = (UploadId(self.random.bits().into()), self.random.one_in(2));
-        let (name, path, disk) = (key.to_owned(), path_of(key, upload), self.world.disk(node));
+        let (name, file, disk) = (key.to_owned(), file_of(key, upload), self.world.disk(node));
         let put = self
             .world
             .spawn("c0", move |client| async move { client.put_upload(&name, BYTES, upload).await });
         let is_far_enough = |durable: Vec<u8>| !once_sealed || durable.len() > BYTES;
-        self.comes(|_| put.is_done() || durable(&disk, &path).is_some_and(is_far_enough))?;
+        self.comes(|_| {
+            put.is_done()
+                || disk
+                    .durable_upload_path(&file)
+                    .and_then(|path| durable(&disk, &path))
+                    .is_some_and(is_far_enough)
+        })?;
         let (name, through) = (key.to_owned(), node.to_owned());
         self.world.call("c0", move |client| async move { client.abort(&name, upload, &through).await });
         // Whatever it is told: the history is checked.
@@ -230,9 +236,9 @@ impl Stage<'_> {
         if !self.world.uploads_named_on(node).contains(&stored_as(key, upload)) {
             return Ok(());
         }
-        let (disk, path) = (self.world.disk(node), path_of(key, upload));
-        let whole = plaintext(&disk, &path);
-        disk.edit(&path, |bytes| bytes[IN_THE_MIDDLE] ^= 1);
+        let (disk, file) = (self.world.disk(node), file_of(key, upload));
+        let whole = contents(&disk, &file);
+        disk.edit(&disk.upload_path(&file), |bytes| bytes[IN_THE_MIDDLE] ^= 1);
         self.read_alone_through(key, node)?;
         self.world.run_for(MENDED_WITHIN);
         // Where the disk takes long others are asked as well.
@@ -246,35 +252,35 @@ impl Stage<'_> {
             let why = format!("{node} takes a chunk of an upload that is an object");
             return Err(Failure::new("stray chunk", why));
         }
-        if plaintext(&disk, &path) != whole {
+        if contents(&disk, &file) != whole {
             let seconds = MENDED_WITHIN.as_secs();
             let why = format!("a bit on {node} is still wrong {seconds} s after it was found");
             return Err(Failure::new("not mended", why));
         }
-        self.nobody_reads(node, &path)
+        self.nobody_reads(node, &file)
     }
 
     /// Bits flip in what nobody reads, and in what the file says of its owner, or the file is gone, as a whole or in
     /// part: a scrub finds out.
-    fn nobody_reads(&mut self, node: &str, path: &str) -> Result<(), Failure> {
+    fn nobody_reads(&mut self, node: &str, file: &str) -> Result<(), Failure> {
         let round = SCRUBS_EVERY * Duration::from_millis(self.plan.upload_expiry_ms);
         if round > SCRUB_ROUND_MAX {
             return Ok(());
         }
         let disk = self.world.disk(node);
-        let whole = plaintext(&disk, path);
+        let whole = contents(&disk, file);
         match self.random.below(4) {
-            0 => drop(disk.erase(path)),
-            1 => disk.edit(path, |bytes| bytes.truncate(IN_THE_MIDDLE)),
-            _ => disk.edit(path, |bytes| {
+            0 => drop(disk.erase_upload(file)),
+            1 => disk.edit(&disk.upload_path(file), |bytes| bytes.truncate(IN_THE_MIDDLE)),
+            _ => disk.edit(&disk.upload_path(file), |bytes| {
                 bytes[IN_THE_MIDDLE] ^= 1;
                 bytes[whole.as_ref().map_or(1, Vec::len) - 1] ^= 1;
             }),
         }
         self.world.run_for(2 * round + MENDED_WITHIN);
-        let now = plaintext(&disk, path);
+        let now = contents(&disk, file);
         if now == whole {
-            return self.gone_everywhere(path);
+            return self.gone_everywhere(file);
         }
         let (now, whole) = (now.unwrap_or_default(), whole.unwrap_or_default());
         let wrong: Vec<_> = (0..whole.len()).filter(|at| now.get(*at) != whole.get(*at)).take(4).collect();
@@ -288,37 +294,37 @@ impl Stage<'_> {
 
     /// Every copy is gone, and nobody says that all is well once a scrub has looked. One that is back is enough for
     /// all.
-    fn gone_everywhere(&mut self, path: &str) -> Result<(), Failure> {
+    fn gone_everywhere(&mut self, file: &str) -> Result<(), Failure> {
         let mut holders = self.world.nodes();
-        holders.retain(|node| self.uploads_on(node).contains(path));
+        holders.retain(|node| self.uploads_on(node).contains(file));
         let disks: Vec<_> = holders.iter().map(|node| self.world.disk(node)).collect();
         let Some(first) = disks.first() else { return Ok(()) };
-        let whole = plaintext(first, path).unwrap_or_default();
+        let whole = contents(first, file).unwrap_or_default();
         for disk in &disks {
-            disk.erase(path);
+            disk.erase_upload(file);
         }
         let round = SCRUBS_EVERY * Duration::from_millis(self.plan.upload_expiry_ms);
         self.world.run_for(2 * round + MENDED_WITHIN);
         if let Some(node) = self.world.who_says_whole() {
-            let why = format!("{node} says that all is whole, and nobody has {path}, which a record names");
+            let why = format!("{node} says that all is whole, and nobody has {file}, which a record names");
             return Err(Failure::new("untrue status", why));
         }
         let disk = decrypted(first).expect("its key is intact");
         let write = || -> io::Result<()> {
-            let file = disk.open(path, true)?;
-            file.write_at(0, &whole)?;
-            file.sync_data()?;
-            disk.sync_dir("uploads")
+            let restored = disk.open(&format!("incoming/{file}"), true)?;
+            restored.write_at(0, &whole)?;
+            restored.sync_data()?;
+            disk.sync_dir("incoming")
         };
-        write().map_err(|error| Failure::new("lacking bytes", format!("{path} is not back: {error}")))?;
+        write().map_err(|error| Failure::new("lacking bytes", format!("{file} is not back: {error}")))?;
         if !self.world.becomes_whole(WHOLE_WITHIN) {
             let why =
-                format!("{path} is back on {}, and not all is whole after {WHOLE_WITHIN:?}", holders[0]);
+                format!("{file} is back on {}, and not all is whole after {WHOLE_WITHIN:?}", holders[0]);
             return Err(Failure::new("liveness", why));
         }
-        match disks.iter().zip(&holders).find(|(disk, _)| plaintext(disk, path).as_ref() != Some(&whole)) {
+        match disks.iter().zip(&holders).find(|(disk, _)| contents(disk, file).as_ref() != Some(&whole)) {
             Some((_, node)) => {
-                let why = format!("all is said to be whole, but {path} is not on {node} as it was");
+                let why = format!("all is said to be whole, but {file} is not on {node} as it was");
                 Err(Failure::new("untrue status", why))
             }
             None => Ok(()),
@@ -330,9 +336,7 @@ impl Stage<'_> {
     }
 
     fn uploads_on(&self, node: &str) -> BTreeSet<String> {
-        let mut files = self.world.disk(node).files();
-        files.retain(|file| file.starts_with("uploads/"));
-        files.into_iter().collect()
+        self.world.disk(node).upload_files().into_keys().collect()
     }
 
     fn comes(&mut self, has_come: impl Fn(&Self) -> bool) -> Result<(), Failure> {
@@ -375,6 +379,10 @@ fn stored_as(key: &str, upload: UploadId) -> UploadId {
     upload.of_object(&ObjectName::new(BUCKET, key).expect("a key of the plan"))
 }
 
-fn path_of(key: &str, upload: UploadId) -> String {
-    format!("uploads/{}", stored_as(key, upload))
+fn file_of(key: &str, upload: UploadId) -> String {
+    stored_as(key, upload).to_string()
+}
+
+fn contents(disk: &crate::disk::SimDisk, file: &str) -> Option<Vec<u8>> {
+    plaintext(disk, &disk.upload_path(file))
 }

@@ -150,7 +150,8 @@ impl Upkeep<'_> {
             let Some(chunk) = chunk else { continue };
             self.world.note(&format!("chunk {chunk} of {key} rots on {node}"));
             fire("chunk-rots", 1);
-            self.world.disk(&node).edit(&format!("uploads/{upload}"), |bytes| bytes[OFFSETS[chunk]] ^= 3);
+            let disk = self.world.disk(&node);
+            disk.edit(&disk.upload_path(&upload.to_string()), |bytes| bytes[OFFSETS[chunk]] ^= 3);
         }
     }
 

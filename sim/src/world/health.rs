@@ -272,7 +272,9 @@ impl World {
         nodes.into_iter().find_map(|node| {
             let disk = self.disk(&node);
             let is_there = |body: &LargeBody| {
-                let file = durable(&disk, &format!("uploads/{}", body.upload))
+                let file = disk
+                    .durable_upload_path(&body.upload.to_string())
+                    .and_then(|path| durable(&disk, &path))
                     .or_else(|| joined_bytes(&disk, body.upload));
                 let size = usize::try_from(body.size).expect("it is in memory");
                 file.and_then(|bytes| Some(*blake3::hash(bytes.get(..size)?).as_bytes())) == Some(body.hash)
@@ -335,9 +337,9 @@ impl World {
             let bodies = self.oracles.large_bodies_of(&node)?;
             let named: BTreeSet<_> = bodies.iter().map(|body| body.upload.to_string()).collect();
             let mut files = self.disk(&node).files().into_iter();
-            let is_needless = |file: &String| match Vec::from_iter(file.split(['/', '.']))[..] {
-                ["uploads", upload, ..] | ["joined", _, upload] => !named.contains(upload),
-                _ => false,
+            let is_needless = |file: &String| {
+                let upload = file.trim_end_matches(".joined").rsplit(['/', '.']).next().unwrap_or_default();
+                crate::disk::FileKind::Uploads.has(file) && !named.contains(upload)
             };
             let needless = files.find(is_needless)?;
             Some(format!("{node} keeps {needless}, which no record there names"))
@@ -382,12 +384,15 @@ fn in_words(status: &ClusterStatus) -> String {
 
 /// The durable bytes of a joined upload, read as `docs/storage.md` describes them.
 fn joined_bytes(disk: &SimDisk, upload: UploadId) -> Option<Vec<u8>> {
-    let (manifest, mut bytes) = (durable(disk, &format!("uploads/{upload}.joined"))?, Vec::new());
+    let path = disk.durable_upload_path(&format!("{upload}.joined"))?;
+    let manifest = durable(disk, &path)?;
+    let links = path.rsplit_once('/')?.0.replace("uploads", "joined");
+    let mut bytes = Vec::new();
     let (count, extents) = manifest.split_first_chunk()?;
     for extent in extents.chunks_exact(24).take(u32::from_le_bytes(*count) as usize) {
         bytes.extend(durable(
             disk,
-            &format!("joined/{}.{upload}", UploadId::from_slice(&extent[..16]).ok()?),
+            &format!("{links}/{}.{upload}", UploadId::from_slice(&extent[..16]).ok()?),
         )?);
         bytes.truncate(u64::from_le_bytes(*extent.last_chunk()?) as usize);
     }

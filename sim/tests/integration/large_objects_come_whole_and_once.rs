@@ -13,8 +13,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// Files on all disks.
 fn uploads(world: &World) -> usize {
-    let files = world.nodes().into_iter().flat_map(|node| world.disk(&node).files());
-    files.filter(|file| file.starts_with("uploads/")).count()
+    world.nodes().iter().map(|node| world.disk(node).upload_files().len()).sum()
 }
 
 scenario!(a_put_that_is_dropped_leaves_no_bytes, WorldOptions::default(), |world| {

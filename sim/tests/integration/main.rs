@@ -40,6 +40,7 @@ mod rotation;
 mod secured;
 mod seeds;
 mod slow_lines;
+mod starts_do_not_grow;
 mod the_network_is_as_real_ones;
 mod the_real_world_is_out_of_bounds;
 mod time_and_randomness_are_simulated;

@@ -119,8 +119,8 @@ scenario!(a_replica_without_the_parts_is_sent_their_bytes, WorldOptions::default
     world.run_for(5 * SECOND);
     world.kill("n2");
     let disk = world.disk("n1");
-    for file in disk.files().iter().filter(|file| file.starts_with("uploads/")) {
-        assert!(disk.erase(file));
+    for file in disk.upload_files().keys() {
+        assert!(disk.erase_upload(file));
     }
     complete(world, &upload);
     world.restart("n2");
@@ -210,7 +210,7 @@ fn files(world: &World) -> usize {
         .nodes()
         .iter()
         .flat_map(|node| world.disk(node).files())
-        .filter(|file| file.starts_with("uploads/") || file.starts_with("joined/"))
+        .filter(|file| sim::disk::FileKind::Uploads.has(file))
         .count()
 }
 

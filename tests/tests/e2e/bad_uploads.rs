@@ -1,6 +1,6 @@
 //! Uploads that go wrong, as a client of another make sends them: each gets its code, loses nothing and leaves nothing.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -14,6 +14,7 @@ use holdfast_proto::v1::{
 };
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::http::request;
+use holdfast_tests::upload_files;
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -64,8 +65,12 @@ fn assert_refused<T>(answer: Result<T, Status>, code: &Code, says: &str) {
 
 /// Of all nodes.
 fn files(cluster: &Cluster) -> Vec<PathBuf> {
-    let folders = cluster.nodes.iter().map(|node| fs::read_dir(node.options().data.join("uploads")).unwrap());
-    folders.flatten().map(|file| file.unwrap().path()).collect()
+    let files = cluster.nodes.iter().flat_map(|node| {
+        let data = &node.options().data;
+        // Without the directory, which changes.
+        Vec::from_iter(upload_files::all(data).iter().map(|file| data.join(file.file_name().unwrap())))
+    });
+    files.collect()
 }
 
 async fn files_become(cluster: &Cluster, count: usize) {

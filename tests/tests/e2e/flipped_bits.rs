@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use holdfast_tests::cluster::{Cluster, RegistryKind};
 use holdfast_tests::http::request;
 use holdfast_tests::node::{Node, NodeOptions};
+use holdfast_tests::upload_files;
 
 use crate::large_by_command_line::done;
 use crate::large_objects::Noise;
@@ -47,9 +48,9 @@ fn flipped_bits_are_never_served_and_all_are_mended() {
     }
     scrub(&cluster);
     for damaged in 0..3 {
-        cluster.nodes[damaged].kill().unwrap();
         let data = cluster.nodes[damaged].options().data.clone();
-        let uploads = files(&data.join("uploads"));
+        let uploads = sharded_files(&data);
+        cluster.nodes[damaged].kill().unwrap();
         let before: Vec<_> = uploads.iter().map(|path| fs::read(path).unwrap()).collect();
         for _ in 0..flips_in_records {
             flip(&data.join("heads.redb"), &mut seed);
@@ -103,7 +104,7 @@ fn a_scrub_that_is_asked_for_finds_and_mends_what_the_status_cannot_know() {
 
     // That has had every record checkpointed.
     let data = cluster.nodes[1].options().data.clone();
-    let (records, file) = (bodies(&data), files(&data.join("uploads")).remove(0));
+    let (records, file) = (bodies(&data), sharded_files(&data).remove(0));
     let whole = fs::read(&file).unwrap();
     flip_at(&file, 2 << 20, 1);
     let at = fs::read(&records).unwrap().windows(60).position(|there| small.starts_with(there)).unwrap();
@@ -143,14 +144,18 @@ fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
         // The answer needs only the two others.
         let (path, whole) = wait_for("the upload is sealed", || {
             let read = |path: PathBuf| fs::read(&path).ok().map(|bytes| (path, bytes));
-            let mut uploads = files(&node.options().data.join("uploads")).into_iter().filter_map(read);
+            let mut uploads = upload_files::all(&node.options().data).into_iter().filter_map(read);
             uploads.find(|(_, bytes)| {
                 bytes.starts_with(&body) && bytes.len() == TREE_END + 4096 + 2 * FOOTER_BYTES
             })
         });
         (node, path, whole)
     };
-    let objects: Vec<_> = (0..OBJECTS).map(put).collect();
+    let mut objects: Vec<_> = (0..OBJECTS).map(put).collect();
+    for (node, path, _) in &mut objects {
+        let files = sharded_files(&node.options().data);
+        *path = files.into_iter().find(|file| file.file_name() == path.file_name()).unwrap();
+    }
     let (rounds, mut seed) = (scale::rounds(2, 50) as usize, 5);
     // Not while it is written: a checkpoint moves heads.
     scrub(&cluster);
@@ -300,6 +305,12 @@ fn bodies(data: &Path) -> PathBuf {
             .into_iter()
             .find(|file| file.extension().is_some_and(|kind| kind == "bodies"))
     })
+}
+
+/// The files of large objects, once their paths no longer change.
+fn sharded_files(data: &Path) -> Vec<PathBuf> {
+    wait_for("the files are in their shards", || upload_files::unmoved(data).is_empty().then_some(()));
+    upload_files::all(data)
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {

@@ -1,7 +1,6 @@
 //! Objects of many chunks through real processes: a node that is killed in mid-transfer costs no byte and no failed
 //! operation, and nothing stays that nobody needs.
 
-use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::pin::{Pin, pin};
@@ -304,8 +303,7 @@ fn kills_lose_nothing_and_leave_nothing() {
         assert!(in_the_middle > 0);
         let left = seeds.iter().flatten().count();
         for node in &cluster.nodes {
-            let uploads = node.options().data.join("uploads");
-            let files = || fs::read_dir(&uploads).unwrap();
+            let files = || holdfast_tests::upload_files::all(&node.options().data).into_iter();
             until(
                 "each node keeps what its objects need, and nothing else",
                 Duration::from_secs(60),
@@ -315,7 +313,7 @@ fn kills_lose_nothing_and_leave_nothing() {
                         let url = format!("{}/o/{BUCKET}/k{key}", node.url());
                         http::request("HEAD", &url, &[], &[], Duration::from_secs(60)).unwrap();
                     }
-                    let sizes = files().map(|file| Some(file.ok()?.metadata().ok()?.blocks() * 512));
+                    let sizes = files().map(|file| Some(file.metadata().ok()?.blocks() * 512));
                     let fit = sizes
                         .map(|size| size.is_some_and(|size| (SIZE..=SIZE + OVERHEAD_MAX).contains(&size)));
                     fit.eq(vec![true; left])

@@ -53,14 +53,14 @@ fn a_folder_that_cannot_be_written_is_named_at_start() {
     let mut cluster = one_node();
     cluster.nodes[0].stop(STOP_MAX).unwrap();
     let options = cluster.nodes[0].options();
-    fs::set_permissions(options.data.join("uploads"), Permissions::from_mode(0o555)).unwrap();
+    fs::set_permissions(options.data.join("incoming"), Permissions::from_mode(0o555)).unwrap();
     // Root heeds modes only without this capability.
     let mut serve = Command::new("setpriv");
     serve.args(geteuid().is_root().then_some("--bounding-set=-dac_override"));
     serve.arg(&options.binary).args(options.command().get_args());
     let mut node = Process::start("node", &mut serve, &options.log).unwrap();
     assert_eq!(node.wait(READY_MAX).unwrap().code(), Some(1));
-    assert!(node.output().contains("uploads is not writable"), "{}", node.output());
+    assert!(node.output().contains("incoming is not writable"), "{}", node.output());
 }
 
 #[test]

@@ -10,7 +10,7 @@ use rustix::buffer::spare_capacity;
 use rustix::fs::SeekFrom;
 use rustix::io::Errno;
 
-use crate::{Disk, DiskFile};
+use crate::{Disk, DiskFile, Entries};
 
 /// What claims the folder. Left behind on purpose: the operating system's lock counts, not the file.
 const LOCK_FILE: &str = "lock";
@@ -68,24 +68,27 @@ impl Disk for RealDisk {
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
-        let entries = match fs::read_dir(self.place(folder)?) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(error),
-        };
-        let mut names = Vec::new();
-        for entry in entries {
-            let entry = entry?;
-            if !entry.file_type()?.is_file() {
-                continue;
-            }
-            // Whatever is not UTF-8 is none of ours.
-            if let Ok(name) = entry.file_name().into_string() {
-                names.push(name);
-            }
-        }
+        let mut names = self.entries(folder)?.collect::<io::Result<Vec<_>>>()?;
         names.sort_unstable();
         Ok(names)
+    }
+
+    fn entries(&self, folder: &str) -> io::Result<Entries> {
+        let entries = match fs::read_dir(self.place(folder)?) {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Box::new(std::iter::empty())),
+            Err(error) => return Err(error),
+        };
+        let file_name = |entry: io::Result<fs::DirEntry>| {
+            let entry = entry?;
+            // Whatever is not UTF-8 is none of ours.
+            Ok(entry.file_type()?.is_file().then(|| entry.file_name().into_string().ok()).flatten())
+        };
+        Ok(Box::new(entries.map(file_name).filter_map(Result::transpose)))
+    }
+
+    fn remove_dir(&self, folder: &str) -> io::Result<()> {
+        fs::remove_dir(self.place(folder)?)
     }
 
     fn create_dir(&self, folder: &str) -> io::Result<()> {
@@ -106,6 +109,19 @@ impl Disk for RealDisk {
 
     fn sync_dir(&self, folder: &str) -> io::Result<()> {
         File::open(self.place(folder)?)?.sync_all()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn sync_device(&self) -> io::Result<bool> {
+        /// The magic numbers of ext4 and XFS. Others, such as FUSE, may ignore the call.
+        const JOURNALED: [u64; 2] = [0xEF53, 0x5846_5342];
+        let root = File::open(&self.root)?;
+        let is_journaled =
+            u64::try_from(rustix::fs::fstatfs(&root)?.f_type).is_ok_and(|kind| JOURNALED.contains(&kind));
+        if is_journaled {
+            rustix::fs::syncfs(&root)?;
+        }
+        Ok(is_journaled)
     }
 
     fn free(&self) -> io::Result<u64> {
@@ -154,6 +170,16 @@ pub fn check_writable(root: &Path, entries: &[&str]) -> Result<(), String> {
         )),
         _ => Ok(()),
     })
+}
+
+/// Whether Linux reports that the folder's device is a hard disk.
+pub fn is_rotating(folder: &Path) -> bool {
+    let Ok(status) = rustix::fs::stat(folder) else { return false };
+    let major = rustix::fs::major(status.st_dev);
+    let minor = rustix::fs::minor(status.st_dev);
+    // A partition has no queue of its own.
+    let read = |queue| fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/{queue}/rotational"));
+    read("queue").or_else(|_| read("../queue")).is_ok_and(|text| text.trim() == "1")
 }
 
 /// From now on this process creates folders with mode 700 and files with 600.

@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use std::{io, panic};
 
 pub use disk::RealDisk;
-pub use disk::{check_writable, create_dir_durably, create_private_files, open_folder_warning};
+pub use disk::{check_writable, create_dir_durably, create_private_files, is_rotating, open_folder_warning};
 pub use net::{RealNet, SharedPort};
 
 use super::witness::Unwatched;

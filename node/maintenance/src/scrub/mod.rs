@@ -2,21 +2,26 @@
 
 pub(crate) mod on_demand;
 mod place;
+mod seen;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use holdfast_core::background::{Amount, scrub_rest};
+use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::limit::Period;
 use node_env::{Env, Workers};
-use node_replication::BlobRepair;
+use node_replication::{BlobRepair, LocalBlobs};
+use node_storage::LargeBody;
 use node_storage::store::{Checked, Store};
 use node_storage::uploads::UploadError;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::scrub::place::Place;
+use crate::scrub::seen::SeenUploads;
 
 /// A node that has just started has other things to do. What could not be read is tried again so soon.
 const FIRST_AFTER: Period = Period::of_seconds("first scrub", 600, 5);
@@ -43,6 +48,7 @@ pub(crate) struct Scrubber {
     env: Env,
     store: Store,
     blob_repair: Arc<BlobRepair>,
+    blobs: Arc<LocalBlobs>,
     every: Duration,
     place: Mutex<Place>,
     /// Held while memory is compared with the disk: the store keeps the findings of one pass.
@@ -52,7 +58,13 @@ pub(crate) struct Scrubber {
 }
 
 impl Scrubber {
-    pub(crate) fn new(env: Env, store: Store, blob_repair: Arc<BlobRepair>, every: Duration) -> Self {
+    pub(crate) fn new(
+        env: Env,
+        store: Store,
+        blob_repair: Arc<BlobRepair>,
+        blobs: Arc<LocalBlobs>,
+        every: Duration,
+    ) -> Self {
         Self {
             place: Mutex::default(),
             looking: tokio::sync::Mutex::default(),
@@ -60,6 +72,7 @@ impl Scrubber {
             env,
             store,
             blob_repair,
+            blobs,
             every,
         }
     }
@@ -73,6 +86,10 @@ impl Scrubber {
             let next_round = Instant::now() + time_left;
             let due = next_round - time_left.min(every / SPARE_PART);
             self.round(due).await;
+            // Else damage has ended the round.
+            if self.place.lock().began_unix_ms.is_none() {
+                self.find_orphans().await;
+            }
             Workers::did("ended a round");
             // Nothing counts as whole while something cannot be read.
             loop {
@@ -88,6 +105,24 @@ impl Scrubber {
         }
     }
 
+    /// Finds the files that no record names. Only the files that a pass over the index has not seen are opened.
+    async fn find_orphans(&self) {
+        let mut salt = [0; 8];
+        self.env.ambient.random(&mut salt);
+        // Only an object of more than one chunk has a file.
+        let mut seen = SeenUploads::new(self.cost_of_all() / CHUNK_BYTES, u64::from_le_bytes(salt));
+        let mut next = Some(Bytes::new());
+        while let Some(after) = next {
+            let began = Instant::now();
+            let page = self.store.ask_aside(move |store| store.named_uploads(&after)).await;
+            let Ok(Ok((named, reached))) = page else { return };
+            named.into_iter().for_each(|id| seen.insert(id));
+            next = reached;
+            sleep(began.elapsed()).await;
+        }
+        self.blobs.find_orphans(&|id| !seen.contains(id)).await;
+    }
+
     async fn round(self: &Arc<Self>, due: Instant) {
         loop {
             let began = Instant::now();
@@ -99,18 +134,27 @@ impl Scrubber {
             sleep(rest).await;
             // By the records that name them: a file that is gone is missed too.
             for body in bodies {
-                for index in 0..body.shape().chunks() {
-                    let (took, read) = self.blob_repair.check_chunk(&body, index).await;
-                    if read == Err(UploadError::Absent) {
-                        break;
-                    }
-                    let bytes = body.shape().bytes_of(index);
-                    let rest = self.on_scrubbed(Amount::chunk(bytes.end - bytes.start), took, due);
-                    sleep(rest).await;
-                }
-                self.blob_repair.check_end(&body).await;
+                self.check_file(&body, due).await;
             }
             self.place.lock().reached = reached;
+        }
+    }
+
+    async fn check_file(&self, body: &LargeBody, due: Instant) {
+        let mut began = Instant::now();
+        let file = self.blobs.verifier(body).await;
+        for index in 0..body.shape().chunks() {
+            let is_intact = file.has_chunk(index).await;
+            let took = began.elapsed();
+            if !is_intact && self.blob_repair.check_chunk(body, index).await.1 == Err(UploadError::Absent) {
+                break;
+            }
+            let bytes = body.shape().bytes_of(index);
+            sleep(self.on_scrubbed(Amount::chunk(bytes.end - bytes.start), took, due)).await;
+            began = Instant::now();
+        }
+        if !file.has_end().await {
+            self.blob_repair.check_end(body).await;
         }
     }
 

@@ -108,6 +108,8 @@ pub struct Settings {
     pub tombstone_expiry: Duration,
     /// How often everything on the disk is read again.
     pub scrub_every: Duration,
+    /// The same for a hard disk, of whose time a weekly scrub would take a third.
+    pub scrub_rotating_every: Duration,
     /// How long until new nodes take part, and until gone ones are given up.
     pub patience: Patience,
     /// How long a stop waits for requests in flight.
@@ -264,6 +266,7 @@ impl Settings {
             repair,
             tombstone_expiry: Duration::from_secs(tombstone_expiry_s.into()),
             scrub_every: Duration::from_secs(scrub_every_s.into()),
+            scrub_rotating_every: Duration::from_secs(input.scrub_every_s.unwrap_or(30 * 86_400).into()),
             patience: Patience {
                 join_delay: Duration::from_secs(join_delay_s.into()),
                 out_after: Duration::from_secs(out_after_s.into()),

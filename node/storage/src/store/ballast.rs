@@ -129,6 +129,14 @@ impl Disk for Ballast {
         self.0.disk.list(folder)
     }
 
+    fn entries(&self, folder: &str) -> io::Result<node_env::Entries> {
+        self.0.disk.entries(folder)
+    }
+
+    fn remove_dir(&self, folder: &str) -> io::Result<()> {
+        self.0.disk.remove_dir(folder)
+    }
+
     fn create_dir(&self, folder: &str) -> io::Result<()> {
         self.0.disk.create_dir(folder)
     }

@@ -21,6 +21,7 @@ use super::room::Room;
 use super::shared::{Shared, count};
 use super::witnessed::{self, Judged};
 use crate::store::index::memtable::Entry;
+use crate::store::index::released::Row;
 use crate::store::index::tally::{Counted, Tally};
 use crate::store::wal::fact::Placed;
 use crate::store::wal::frame::FRAME_HEADER_BYTES;
@@ -510,10 +511,11 @@ impl<'a> Batch<'a> {
                 shared.expected.on_written(&key);
                 published.memtable.active.store(key.into(), held);
             }
+            published.memtable.active.released.extend(unnamed.iter().map(|id| (*id, Row::Add)));
+            shared.released.add(&unnamed);
             published.memtable.active.log_bytes += frame.len() as u64;
             published.memtable.active.released_bytes += released_bytes;
         }
-        shared.unnamed.add(unnamed);
         outcomes.into_iter().map(|outcome| answer(shared, &frame, outcome)).collect()
     }
 }

@@ -122,6 +122,11 @@ pub fn stored_level(disk: &dyn Disk) -> FeatureLevel {
     }
 }
 
+/// The folder's node and recorded feature level. `None`: no store has used the folder.
+pub(crate) fn stored_node(disk: &dyn Disk) -> io::Result<Option<(NodeId, FeatureLevel)>> {
+    Ok(Identity::read(disk).map_err(io::Error::other)?.map(|identity| (identity.node, identity.level)))
+}
+
 /// Records a higher feature level in an open folder.
 pub fn raise_level(disk: &dyn Disk, level: FeatureLevel) -> io::Result<()> {
     match Identity::read(disk).map_err(io::Error::other)? {

@@ -18,6 +18,7 @@ mod metrics;
 mod open;
 mod operation;
 mod options;
+mod releases;
 mod repair;
 mod room;
 mod secured;
@@ -32,7 +33,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use holdfast_core::background::Amount;
-use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
+use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::{Digest, DigestKey, Lost, Purge};
 use holdfast_core::term::Term;
@@ -45,6 +46,7 @@ pub use aside::Holds;
 pub use error::{OpenError, StoreError};
 pub use format::{BODY_INSIDE_BYTES_MAX, FORMAT, FORMAT_NEWEST};
 pub use identity::IDENTITY_FILE;
+pub(crate) use identity::stored_node;
 pub use identity::{copy_identity, raise_level, stored_level};
 pub use index::base::is_guarded;
 pub use index::ranges::RangePage;
@@ -387,12 +389,6 @@ impl Store {
         }
         let kib = u32::try_from(log_bytes.div_ceil(1024)).expect("bounded by the limit above");
         Some(Prepared { tasks, log_bytes, kib, done })
-    }
-
-    /// The next uploads that no record names any more: durably, so that their files can go. For one caller; those that
-    /// a crash left behind are not told.
-    pub async fn unnamed_uploads(&self) -> Vec<UploadId> {
-        self.shared.unnamed.take().await
     }
 
     /// The disk has failed with something else that is kept beside the records: the store fails too.

@@ -21,6 +21,7 @@ use crate::store::index::base_files::{BASE_FILE, BaseFiles};
 use crate::store::index::checkpoint::{Checkpointer, OnDamage};
 use crate::store::index::memtable::{Entry, Memtable};
 use crate::store::index::rebuild;
+use crate::store::index::released::Row;
 use crate::store::index::tally::{Counted, Tally};
 use crate::store::repair::mend::{begin_anew, mend};
 use crate::store::repair::{lost, unmended};
@@ -68,6 +69,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     };
     let mut mends = options.mend || unmended::is_noted(disk)?;
     let heals = mends || options.mend_after.is_some();
+    let mut is_salvaged = false;
     let logs = segments(disk)?;
     // A crash may have undone the retirement of any earlier one.
     let last_run = logs.chunk_by(|log, next| log + 1 == *next).next_back();
@@ -84,6 +86,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
             lost = lost::read(disk)?;
             // The damage has gone with the old file: to mend the new one would only take room that may not be there.
             mends = false;
+            is_salvaged = true;
             open_base()?
         }
         (opened, _) => opened?,
@@ -98,6 +101,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         if !is_damaged || !mend(&env.disk, options, &base, &meta, lost.clone())? {
             break;
         }
+        is_salvaged = true;
         drop(base);
         unmended::forget(disk)?;
         lost = lost::read(disk)?;
@@ -169,6 +173,9 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         // A damaged head makes the digest wrong: then the others' differ, and a leader learns each key.
         let old = snapshot.find(key).ok().flatten();
         facts.released_bytes += old.as_ref().map_or(0, Entry::logged_bytes);
+        facts
+            .released
+            .extend(old.as_ref().and_then(|old| old.released_by(key, held)).map(|id| (id, Row::Add)));
         let old = old.and_then(|old| Counted::of(key, &old.head));
         let new = held.as_ref().and_then(|entry| Counted::of(key, &entry.head));
         tallies[Partition::of_name(key).index()].replace(base.digest_key(), key, old, new);
@@ -188,7 +195,9 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         lost: lost.map(Arc::new),
     };
     let options = StoreOptions { mend_after, ..options.clone() };
-    let shared = Arc::new(Shared::new(published, claim, env, identity.node, given_back, &options));
+    let mut shared = Shared::new(published, claim, env, identity.node, given_back, &options);
+    shared.is_salvaged = is_salvaged;
+    let shared = Arc::new(shared);
     // The compactor deletes those that nothing references.
     for checkpointed in logs.into_iter().filter(|log| *log < meta.wal_first) {
         shared.bodies.segments.retire(checkpointed, true);

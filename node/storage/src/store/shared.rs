@@ -2,11 +2,12 @@
 //!
 //! Everything in [`Published`] is on disk: the writer publishes after its sync.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use holdfast_core::ids::{NodeId, Partition, UploadId};
+use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::register::{Digest, DigestKey, Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
@@ -28,6 +29,7 @@ use crate::store::index::counter_scan::UsageCounters;
 use crate::store::index::memtable::{Entry, Held, Memtable};
 use crate::store::index::parts::Progress;
 use crate::store::index::read_ahead::Expected;
+use crate::store::index::released::Released;
 use crate::store::index::snapshot::Snapshot;
 use crate::store::index::tally::Tally;
 use crate::store::repair::unmended;
@@ -84,33 +86,6 @@ pub(super) struct Counters {
     pub(super) reopenings: AtomicU64,
 }
 
-/// Uploads that no record names any more, until somebody takes them.
-#[derive(Debug, Default)]
-pub(super) struct Unnamed {
-    ids: Mutex<Vec<UploadId>>,
-    added: Notify,
-}
-
-impl Unnamed {
-    pub(super) fn add(&self, ids: Vec<UploadId>) {
-        if !ids.is_empty() {
-            self.ids.lock().extend(ids);
-            self.added.notify_one();
-        }
-    }
-
-    /// The next ones. For one taker.
-    pub(super) async fn take(&self) -> Vec<UploadId> {
-        loop {
-            let ids = std::mem::take(&mut *self.ids.lock());
-            if !ids.is_empty() {
-                return ids;
-            }
-            self.added.notified().await;
-        }
-    }
-}
-
 /// Adds to a counter.
 pub(super) fn count(counter: &AtomicU64, by: u64) {
     counter.fetch_add(by, Ordering::Relaxed);
@@ -119,7 +94,11 @@ pub(super) fn count(counter: &AtomicU64, by: u64) {
 pub(super) struct Shared {
     pub(super) published: RwLock<Published>,
     pub(super) counters: Counters,
-    pub(super) unnamed: Unnamed,
+    pub(super) released: Released,
+    /// See [`super::Store::is_salvaged`].
+    pub(super) is_salvaged: bool,
+    /// The segments whose live bytes have changed in the published index since the compactor last looked.
+    pub(super) changed_segments: Mutex<BTreeSet<u64>>,
     pub(super) usage: UsageCounters,
     pub(super) deleted_runs: Mutex<crate::store::index::deleted_runs::DeletedRuns>,
     pub(super) expected: Expected,
@@ -183,7 +162,9 @@ impl Shared {
                 integrity_errors: Arc::clone(&options.integrity_errors),
                 ..Counters::default()
             },
-            unnamed: Unnamed::default(),
+            released: Released::default(),
+            is_salvaged: false,
+            changed_segments: Mutex::default(),
             usage: UsageCounters::default(),
             deleted_runs: Default::default(),
             expected: Expected::default(),

@@ -1,70 +1,91 @@
 //! The files of one upload, as one [`DiskFile`]. All of it blocks.
 //!
-//! A plain upload is `uploads/ID`. A joined one has its bytes in hard links to its parts, `joined/PART.ID`, and the rest in its
-//! manifest `uploads/ID.joined`, after the [`Extents`]. A manifest exists only while its links are durable.
+//! A plain upload is the file `ID` in one of its [`Places`]. A joined one has its bytes in hard links to its parts, `PART.ID`, and
+//! the rest in its manifest `ID.joined`, after the [`Extents`]. A manifest exists only while its links are durable.
 
-use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::Arc;
 
 use holdfast_core::ids::UploadId;
-use node_env::{Disk, DiskFile};
+use node_env::DiskFile;
 
 use super::extents::Extents;
-use super::{FOLDER, UploadError, path, unsynced};
+use super::places::{Place, Places};
+use super::{UploadError, unsynced};
 use crate::disk::is_disk_full;
 
-pub(super) const LINKS: &str = "joined";
-pub(super) const MANIFEST_SUFFIX: &str = ".joined";
-
-pub(super) fn manifest_path(id: UploadId) -> String {
-    path(id) + MANIFEST_SUFFIX
-}
-
-pub(super) fn link_path(part: UploadId, id: UploadId) -> String {
-    format!("{LINKS}/{part}.{id}")
+/// An open upload, and where it was found.
+pub(super) struct Located {
+    pub(super) file: Box<dyn DiskFile>,
+    pub(super) place: Place,
+    pub(super) is_joined: bool,
 }
 
 /// `create` makes a plain file, if there is none of either kind.
-pub(super) fn open(
-    disk: &Arc<dyn Disk>,
-    id: UploadId,
-    create: bool,
-) -> Result<Box<dyn DiskFile>, UploadError> {
-    if let Some(plain) = if_found(disk.open(&path(id), false))? {
-        return Ok(plain);
+pub(super) fn locate(places: &Arc<Places>, id: UploadId, create: bool) -> Result<Located, UploadError> {
+    for place in places.of(id) {
+        if let Some(file) = if_found(places.disk.open(&place.file(id), false))? {
+            return Ok(Located { file, place, is_joined: false });
+        }
+        if let Some(joined) = Joined::open(places, place, id)? {
+            return Ok(Located { file: Box::new(joined), place, is_joined: true });
+        }
     }
-    match Joined::open(disk, id)? {
-        Some(joined) => Ok(Box::new(joined)),
-        None if create => Ok(disk.open(&path(id), true)?),
-        None => Err(UploadError::Absent),
+    if !create {
+        return Err(UploadError::Absent);
     }
+    let place = places.for_new_files();
+    Ok(Located { file: places.disk.open(&place.file(id), true)?, place, is_joined: false })
 }
 
-pub(super) fn remove(disk: &Arc<dyn Disk>, id: UploadId) -> Result<(), UploadError> {
-    if_found(disk.remove(&path(id)))?;
-    let links = match Joined::open(disk, id) {
-        Ok(None) => return Ok(()),
-        Ok(Some(joined)) => joined.extents.parts().map(|part| link_path(part, id)).collect(),
-        Err(UploadError::Damaged(_)) => links_of(&**disk, |upload| upload == id)?,
-        Err(error) => return Err(error),
+/// Opens an upload that exists.
+pub(super) fn open(places: &Arc<Places>, id: UploadId) -> Result<Box<dyn DiskFile>, UploadError> {
+    Ok(locate(places, id, false)?.file)
+}
+
+/// Opens the manifest of a joined upload, whatever it contains.
+pub(super) fn open_manifest(places: &Places, id: UploadId) -> Option<Box<dyn DiskFile>> {
+    places.of(id).find_map(|place| places.disk.open(&place.manifest(id), false).ok())
+}
+
+pub(super) fn remove(places: &Places, id: UploadId) -> Result<(), UploadError> {
+    // The hidden names first, so that none of them comes to light.
+    places.of(id).rev().try_for_each(|place| remove_from(places, place, id))
+}
+
+/// Removes the files of an upload from one place. A manifest is renamed first and removed last, so that an interrupted removal
+/// can be repeated without listing a shard.
+pub(super) fn remove_from(places: &Places, place: Place, id: UploadId) -> Result<(), UploadError> {
+    let disk = &*places.disk;
+    if_found(disk.remove(&place.file(id)))?;
+    let manifest = place.manifest(id);
+    let draft = place.draft(id);
+    let file = match if_found(disk.open(&manifest, false))? {
+        Some(file) => {
+            // A full disk may have no space for the new name.
+            disk.rename(&manifest, &draft).or_else(|_| disk.remove(&manifest))?;
+            file
+        }
+        None => match if_found(disk.open(&draft, false))? {
+            Some(file) => file,
+            None => return Ok(()),
+        },
     };
-    disk.remove(&manifest_path(id))?;
-    remove_links(&**disk, &links)
-}
-
-/// Removes the links that a crash has left without a manifest. No join may be under way.
-pub(super) fn remove_stray_links(disk: &dyn Disk) -> Result<(), UploadError> {
-    let names = disk.list(FOLDER)?;
-    let joined: BTreeSet<UploadId> =
-        names.iter().filter_map(|name| name.strip_suffix(MANIFEST_SUFFIX)?.parse().ok()).collect();
-    remove_links(disk, &links_of(disk, |upload| !joined.contains(&upload))?)
+    let mut links = match Extents::read(&*file) {
+        Some(extents) => extents.parts().map(|part| place.link(part, id)).collect(),
+        None => list_links(places, place, id)?,
+    };
+    links.retain(|link| *link != draft);
+    remove_links(places, place, &links)?;
+    places.sync(&place.link_folder())?;
+    Ok(if_found(disk.remove(&draft)).map(drop)?)
 }
 
 /// Rewrites the extents of a joined upload if one copy is corrupt. Whether it was.
-pub(super) fn repair_extents(disk: &Arc<dyn Disk>, id: UploadId) -> Result<bool, UploadError> {
-    let Some(Joined { manifest, extents, .. }) = Joined::open(disk, id)? else { return Ok(false) };
+pub(super) fn repair_extents(places: &Arc<Places>, id: UploadId) -> Result<bool, UploadError> {
+    let place = locate(places, id, false)?.place;
+    let Some(Joined { manifest, extents, .. }) = Joined::open(places, place, id)? else { return Ok(false) };
     let (both, mut was_corrupt) = (extents.encode(), false);
     let copy = &both[..both.len() / 2];
     for at in [0, copy.len() as u64] {
@@ -77,18 +98,29 @@ pub(super) fn repair_extents(disk: &Arc<dyn Disk>, id: UploadId) -> Result<bool,
     Ok(was_corrupt)
 }
 
-pub(super) fn remove_links(disk: &dyn Disk, links: &[String]) -> Result<(), UploadError> {
+pub(super) fn remove_links(places: &Places, place: Place, links: &[String]) -> Result<(), UploadError> {
     if !links.is_empty() {
         // Or a power loss could bring the manifest back without them.
-        disk.sync_dir(FOLDER).map_err(|error| unsynced(&error))?;
+        places.sync(&place.folder())?;
     }
-    Ok(links.iter().try_for_each(|link| if_found(disk.remove(link)).map(drop))?)
+    Ok(links.iter().try_for_each(|link| if_found(places.disk.remove(link)).map(drop))?)
 }
 
-fn links_of(disk: &dyn Disk, is_wanted: impl Fn(UploadId) -> bool) -> io::Result<Vec<String>> {
-    let upload_of = |name: &str| name.split_once('.')?.1.parse().ok();
-    let names = disk.list(LINKS)?.into_iter().filter(|name| upload_of(name).is_some_and(&is_wanted));
-    Ok(names.map(|name| format!("{LINKS}/{name}")).collect())
+/// The joined upload that a file of this name is a link of.
+pub(super) fn upload_of_link(name: &str) -> Option<UploadId> {
+    name.split_once('.')?.1.parse().ok()
+}
+
+fn list_links(places: &Places, place: Place, id: UploadId) -> io::Result<Vec<String>> {
+    let folder = place.link_folder();
+    let mut links = Vec::new();
+    for name in places.disk.entries(&folder)? {
+        let name = name?;
+        if upload_of_link(&name) == Some(id) {
+            links.push(format!("{folder}/{name}"));
+        }
+    }
+    Ok(links)
 }
 
 pub(super) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
@@ -99,18 +131,38 @@ pub(super) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 /// Looks like the plain file. It opens a link for each access, so it holds one descriptor however many parts it has.
-struct Joined {
-    disk: Arc<dyn Disk>,
+pub(super) struct Joined {
+    places: Arc<Places>,
+    place: Place,
     id: UploadId,
     manifest: Box<dyn DiskFile>,
     extents: Extents,
 }
 
 impl Joined {
-    fn open(disk: &Arc<dyn Disk>, id: UploadId) -> Result<Option<Self>, UploadError> {
-        let Some(manifest) = if_found(disk.open(&manifest_path(id), false))? else { return Ok(None) };
+    fn open(places: &Arc<Places>, place: Place, id: UploadId) -> Result<Option<Self>, UploadError> {
+        let Some(manifest) = if_found(places.disk.open(&place.manifest(id), false))? else { return Ok(None) };
         let extents = Extents::read(&*manifest).ok_or(UploadError::Damaged(0))?;
-        Ok(Some(Self { disk: disk.clone(), id, manifest, extents }))
+        Ok(Some(Self { places: places.clone(), place, id, manifest, extents }))
+    }
+
+    /// The parts that the manifest in this place lists.
+    pub(super) fn parts_at(
+        places: &Places,
+        place: Place,
+        id: UploadId,
+    ) -> Result<Vec<UploadId>, UploadError> {
+        let manifest = places.disk.open(&place.manifest(id), false)?;
+        Ok(Extents::read(&*manifest).ok_or(UploadError::Damaged(0))?.parts().collect())
+    }
+
+    /// A reader follows an upload that has moved into its shard since it was opened. No upload moves while it is written.
+    fn open_link(&self, part: UploadId, writes: bool) -> io::Result<Box<dyn DiskFile>> {
+        let open = |place: Place| self.places.disk.open(&place.link(part, self.id), writes);
+        match if_found(open(self.place))? {
+            Some(link) => Ok(link),
+            None => open(self.places.shard_of(self.id)),
+        }
     }
 
     /// Calls `visit` for each file with some of these bytes, with its offset and which of them it has. A write restores a
@@ -128,11 +180,12 @@ impl Joined {
                 return visit(&*self.manifest, self.in_manifest(offset + done as u64)?, done..bytes);
             };
             let end = done + (rest.end - rest.start).min((bytes - done) as u64) as usize;
-            let link = self.disk.open(&link_path(part, self.id), writes)?;
+            let link = self.open_link(part, writes)?;
             visit(&*link, rest.start, done..end)?;
             if writes {
                 // A failed sync is fatal, also one that says "no space".
-                let synced = link.sync_data().and_then(|()| self.disk.sync_dir(LINKS));
+                let synced =
+                    link.sync_data().and_then(|()| self.places.disk.sync_dir(&self.place.link_folder()));
                 synced.map_err(|error| if is_disk_full(&error) { io::Error::other(error) } else { error })?;
             }
             done = end;

@@ -1,6 +1,7 @@
-//! What is durable in the uploads' folder: one sync of it is enough for the names of all files that were opened before,
+//! What is durable in the folders of new uploads: one sync is enough for the names of all files that were opened before,
 //! and after one that failed, of the folder or of a file in it, nothing is taken for durable any more.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,16 +9,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use node_env::Disk;
 use parking_lot::Mutex;
 
-use super::{FOLDER, UploadError, unsynced};
+use super::places::Place;
+use super::{UploadError, unsynced};
 
 #[derive(Default)]
 pub(super) struct Folder {
     /// Whoever has it asks for the next sync; the others wait, and mostly need none of their own.
     pub(super) queue: tokio::sync::Mutex<()>,
-    /// Set once the folder of links is durable.
+    /// Set once the legacy folder of links is durable.
     pub(super) links: tokio::sync::OnceCell<()>,
     /// One at a time, also where nobody waits for it any more.
     syncing: Mutex<()>,
+    /// The places of the files that were opened since the last sync.
+    unsynced: Mutex<BTreeSet<Place>>,
     opened: AtomicU64,
     /// Files opened up to this one have durable names.
     durable: AtomicU64,
@@ -27,7 +31,8 @@ pub(super) struct Folder {
 
 impl Folder {
     /// Numbers a file that has just been opened.
-    pub(super) fn number(&self) -> u64 {
+    pub(super) fn number(&self, place: Place) -> u64 {
+        self.unsynced.lock().insert(place);
         self.opened.fetch_add(1, Ordering::AcqRel) + 1
     }
 
@@ -55,9 +60,17 @@ impl Folder {
         }
         // Before the sync: what is opened meanwhile may not be in it.
         let opened = self.opened.load(Ordering::Acquire);
-        match disk.sync_dir(FOLDER).map_err(|error| unsynced(&error)) {
+        let mut places = std::mem::take(&mut *self.unsynced.lock());
+        match places
+            .iter()
+            .try_for_each(|place| disk.sync_dir(&place.folder()))
+            .map_err(|error| unsynced(&error))
+        {
             Ok(()) => self.durable.store(opened, Ordering::Release),
-            Err(UploadError::Overloaded) => return Err(UploadError::Overloaded),
+            Err(UploadError::Overloaded) => {
+                self.unsynced.lock().append(&mut places);
+                return Err(UploadError::Overloaded);
+            }
             Err(error) => drop(self.failed.set(error)),
         }
         self.check()

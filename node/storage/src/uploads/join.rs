@@ -11,8 +11,9 @@ use holdfast_core::upload::{Chunk, OBJECT_BYTES_MAX};
 use node_env::{Disk, tasks};
 
 use super::extents::{Extents, PARTS_MAX};
-use super::files::{self, LINKS, if_found, link_path, manifest_path};
-use super::{Contents, Footer, LargeBody, Syncs, Upload, UploadError, Uploads, path, read_proved, unsynced};
+use super::files::{self, if_found};
+use super::places::{Place, Places};
+use super::{Contents, Footer, LargeBody, Syncs, Upload, UploadError, Uploads, read_proved, unsynced};
 
 /// Chunks of one join that are read ahead of its hash.
 const READS: usize = 3;
@@ -68,42 +69,52 @@ impl Uploads {
         }
 
         // It lies among the links, so that a start removes it with them.
-        let draft = link_path(id, id);
+        let place = self.places.for_new_files();
+        let draft = place.draft(id);
         let written = async {
-            self.link_all(id, &parts).await?;
+            self.link_all(place, id, &parts).await?;
             sometimes!("a join has linked its parts");
-            let tree = self.hash_all(id, &parts, footer.size).await?;
+            let tree = self.hash_all(place, id, &parts, footer.size).await?;
             let (disk, draft, manifest) =
-                (self.disk.clone(), draft.clone(), [extents.encode(), footer.encode(&tree)].concat());
+                (self.places.disk.clone(), draft.clone(), [extents.encode(), footer.encode(&tree)].concat());
             self.perform(move || {
                 write_durably(&*disk, &draft, &manifest)?;
-                disk.sync_dir(LINKS).map_err(|error| unsynced(&error))?;
-                Ok(disk.rename(&draft, &manifest_path(id))?)
+                disk.sync_dir(&place.link_folder()).map_err(|error| unsynced(&error))?;
+                Ok(disk.rename(&draft, &place.manifest(id))?)
             })
             .await?;
             Ok(tree)
         };
         match written.await {
-            Ok(tree) => self.on_joined(id, footer, tree).await,
+            Ok(tree) => self.on_joined(place, id, footer, tree).await,
             Err(error @ UploadError::Failed(_)) => Err(error),
             Err(error) => {
-                let links = Vec::from_iter(extents.parts().map(|part| link_path(part, id)).chain([draft]));
-                let disk = self.disk.clone();
-                self.perform(move || files::remove_links(&*disk, &links)).await.and(Err(error))
+                let links = Vec::from_iter(extents.parts().map(|part| place.link(part, id)).chain([draft]));
+                let places = self.places.clone();
+                self.perform(move || files::remove_links(&places, place, &links)).await.and(Err(error))
             }
         }
     }
 
-    async fn link_all(&self, id: UploadId, parts: &[(UploadId, Part)]) -> Result<(), UploadError> {
-        let disk = self.disk.clone();
-        let create = move || {
-            disk.create_dir(LINKS)?;
-            disk.sync_dir("").map_err(|error| unsynced(&error))
-        };
-        self.folder.links.get_or_try_init(|| self.perform(create)).await?;
+    async fn link_all(
+        &self,
+        place: Place,
+        id: UploadId,
+        parts: &[(UploadId, Part)],
+    ) -> Result<(), UploadError> {
+        if place == Place::Legacy {
+            let disk = self.places.disk.clone();
+            let create = move || {
+                disk.create_dir(&place.link_folder())?;
+                disk.sync_dir("").map_err(|error| unsynced(&error))
+            };
+            self.folder.links.get_or_try_init(|| self.perform(create)).await?;
+        }
         for (part_id, part) in parts {
-            let (disk, link, part) = (self.disk.clone(), link_path(*part_id, id), part.clone());
-            self.perform(move || link_part(&*disk, &link, &part)).await?;
+            let places = self.places.clone();
+            let link = place.link(*part_id, id);
+            let part = part.clone();
+            self.perform(move || link_part(&places, &link, &part)).await?;
         }
         Ok(())
     }
@@ -111,6 +122,7 @@ impl Uploads {
     /// The object's hash tree. A chunk's hash depends on its offset, so the parts' own hashes only verify them.
     async fn hash_all(
         &self,
+        place: Place,
         id: UploadId,
         parts: &[(UploadId, Part)],
         size: u64,
@@ -120,11 +132,12 @@ impl Uploads {
             (0..HashTree::new(part.size()).chunks()).map(move |index| (at, index))
         });
         let read = |(at, index): (usize, u64)| {
-            let (disk, checksums, part) = (self.disk.clone(), self.checksums.clone(), parts[at].1.clone());
+            let (disk, checksums, part) =
+                (self.places.disk.clone(), self.checksums.clone(), parts[at].1.clone());
             let read = move || match part {
                 Part::Inline(bytes) => Ok(if index == 0 { bytes } else { Bytes::new() }),
                 Part::Sealed(body) => {
-                    let link = disk.open(&link_path(body.upload, id), false)?;
+                    let link = disk.open(&place.link(body.upload, id), false)?;
                     Ok(read_proved(&*link, &body, index, Some(&checksums))?.bytes)
                 }
             };
@@ -151,15 +164,17 @@ impl Uploads {
     /// From here on it is an upload like any other that was sealed.
     async fn on_joined(
         &self,
+        place: Place,
         id: UploadId,
         Footer { owner: name, size }: Footer,
         tree: Vec<Hash>,
     ) -> Result<LargeBody, UploadError> {
         sometimes!("a join has written its manifest");
         let body = LargeBody { name, upload: id, size, hash: *tree.last().expect("a tree has a root") };
-        let (disk, number) = (self.disk.clone(), self.folder.number());
+        let places = self.places.clone();
+        let number = self.folder.number(place);
         self.sync_name(number).await?;
-        let file = self.perform(move || files::open(&disk, id, false)).await?.into();
+        let file = self.perform(move || files::open(&places, id)).await?.into();
         let chunk = |(index, hash)| (index, Chunk { hash, len: CHUNK_BYTES.min(size - index * CHUNK_BYTES) });
         let contents =
             Contents::whole(size, (0..body.shape().chunks()).zip(tree).map(chunk).collect()).into();
@@ -171,16 +186,19 @@ impl Uploads {
     }
 }
 
-fn link_part(disk: &dyn Disk, link: &str, part: &Part) -> Result<(), UploadError> {
+fn link_part(places: &Places, link: &str, part: &Part) -> Result<(), UploadError> {
+    let disk = &*places.disk;
     if_found(disk.remove(link))?;
-    match part {
-        Part::Inline(bytes) => write_durably(disk, link, bytes),
-        // Not every file system has hard links, so this is no failure of the disk.
-        Part::Sealed(body) => disk.link(&path(body.upload), link).map_err(|error| {
-            tracing::warn!(%error, "cannot hard-link a part of a multipart upload; its bytes are copied");
-            UploadError::Absent
-        }),
-    }
+    let part = match part {
+        Part::Inline(bytes) => return write_durably(disk, link, bytes),
+        Part::Sealed(body) => body.upload,
+    };
+    let linked = places.of(part).find_map(|place| if_found(disk.link(&place.file(part), link)).transpose());
+    // Not every file system has hard links, so this is no failure of the disk.
+    linked.unwrap_or_else(|| Err(std::io::ErrorKind::NotFound.into())).map_err(|error| {
+        tracing::warn!(%error, "cannot hard-link a part of a multipart upload; its bytes are copied");
+        UploadError::Absent
+    })
 }
 
 fn write_durably(disk: &dyn Disk, path: &str, bytes: &[u8]) -> Result<(), UploadError> {

@@ -16,8 +16,12 @@ mod files;
 mod folder;
 mod footer;
 mod join;
+mod places;
+mod shards;
 mod stored;
 mod syncs;
+mod verifier;
+mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -29,7 +33,7 @@ use futures_util::future::join;
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::UploadId;
 use holdfast_core::upload::{Chunk, ChunkRule, Incomplete, OBJECT_BYTES_MAX};
-use node_env::{Blocking, Disk, DiskFile, Env, real, settle, tasks};
+use node_env::{Blocking, DiskFile, Env, real, settle, tasks};
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore, oneshot};
 
@@ -37,6 +41,8 @@ use crate::disk::{is_out_of_files, write_again};
 use checksums::Checksums;
 use contents::Contents;
 use folder::Folder;
+use places::Places;
+use shards::Shards;
 use stored::{read_proved, read_range, tree_of, whole_body};
 use syncs::Syncs;
 
@@ -44,8 +50,10 @@ pub use crate::large_body::{LargeBody, Proved};
 pub use error::UploadError;
 pub use footer::Footer;
 pub use join::Part;
+pub use shards::{Linked, Linking};
+pub use verifier::Verifier;
+pub use walk::{Area, Links, Page, Walk};
 
-const FOLDER: &str = "uploads";
 /// Uploads that come in at a time: each has an open file.
 const UPLOADS_MAX: usize = 1024;
 /// So many chunks are read and hashed in a moment.
@@ -58,7 +66,8 @@ const WRITTEN_AGAIN: usize = 64 << 20;
 /// All uploads on this node's disk. Cheap to clone.
 #[derive(Clone)]
 pub struct Uploads {
-    disk: Arc<dyn Disk>,
+    places: Arc<Places>,
+    shards: Arc<Shards>,
     blocking: Blocking,
     turns: Arc<Semaphore>,
     /// See [`syncs`].
@@ -88,20 +97,12 @@ struct Upload {
     syncs: Syncs,
 }
 
-fn path(id: UploadId) -> String {
-    format!("{FOLDER}/{id}")
-}
-
 impl Uploads {
     /// In the environment's data folder.
     pub fn open(env: &Env) -> io::Result<Self> {
-        env.disk.create_dir(FOLDER)?;
-        env.disk.sync_dir("")?;
-        if let Err(error) = files::remove_stray_links(&*env.disk) {
-            tracing::warn!(%error, "cannot remove the links of interrupted multipart uploads");
-        }
         Ok(Self {
-            disk: env.disk.clone(),
+            places: Arc::new(Places::open(env.disk.clone())?),
+            shards: Arc::default(),
             blocking: env.blocking,
             turns: Arc::new(Semaphore::new(TURNS)),
             early_turn: Arc::new(Semaphore::new(1)),
@@ -267,7 +268,7 @@ impl Uploads {
         if self.folder.is_durable(number) {
             return Ok(());
         }
-        let (disk, folder) = (self.disk.clone(), self.folder.clone());
+        let (disk, folder) = (self.places.disk.clone(), self.folder.clone());
         self.perform(move || folder.sync(&*disk, number)).await
     }
 
@@ -278,9 +279,9 @@ impl Uploads {
 
     /// Reads a chunk of a sealed upload, and makes sure that it is the object's.
     pub async fn read(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
-        let (disk, body, checksums) = (self.disk.clone(), body.clone(), self.checksums.clone());
+        let (places, body, checksums) = (self.places.clone(), body.clone(), self.checksums.clone());
         self.perform(move || {
-            let open = || files::open(&disk, body.upload, false);
+            let open = || files::open(&places, body.upload);
             // The links of an upload that is removed meanwhile are missing, but not corrupt.
             read_proved(&*open()?, &body, index, Some(&checksums)).or_else(|error| open().and(Err(error)))
         })
@@ -289,8 +290,8 @@ impl Uploads {
 
     /// The same, though the system may have it in memory still, and by its hash alone.
     pub async fn read_from_disk(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
-        let (disk, body) = (self.disk.clone(), body.clone());
-        self.perform(move || read_proved(&*files::open(&disk, body.upload, false)?, &body, index, None)).await
+        let (places, body) = (self.places.clone(), body.clone());
+        self.perform(move || read_proved(&*files::open(&places, body.upload)?, &body, index, None)).await
     }
 
     /// Reads a chunk of one that comes in, and its hash.
@@ -310,9 +311,9 @@ impl Uploads {
     /// [`UploadError::Absent`] also where the file is only a part, which nothing says whose it is: one that was being
     /// restored when the node ended.
     pub async fn mend(&self, body: &LargeBody, index: u64, good: Proved) -> Result<(), UploadError> {
-        let (disk, body) = (self.disk.clone(), body.clone());
+        let (places, body) = (self.places.clone(), body.clone());
         self.perform(move || {
-            let file = match files::open(&disk, body.upload, false) {
+            let file = match files::open(&places, body.upload) {
                 Err(UploadError::Damaged(_)) => return Err(UploadError::Absent),
                 file => file?,
             };
@@ -330,23 +331,21 @@ impl Uploads {
 
     /// Writes anew what a sealed upload's file says of its owner, where some of it is damaged. Whether it was.
     pub async fn mend_end(&self, body: &LargeBody) -> Result<bool, UploadError> {
-        let (disk, body) = (self.disk.clone(), body.clone());
+        let (places, body) = (self.places.clone(), body.clone());
         self.perform(move || {
-            let file = match files::open(&disk, body.upload, false) {
+            let file = match files::open(&places, body.upload) {
                 // The bytes are missing too, and come first.
                 Err(UploadError::Absent | UploadError::Damaged(_)) => return Ok(false),
                 file => file?,
             };
-            let footer = Footer { owner: body.name.clone(), size: body.size };
-            // With the top of the hash tree, which proves no chunk, so that no reader misses it.
-            let (begin, end) = (body.size + 32 * (body.shape().hashes() - 1), footer.encode(&[body.hash]));
+            let (begin, end) = verifier::end_of(&body);
             let mut there = vec![0; end.len()];
             let is_whole = file.read_at(begin, &mut there).is_ok() && there == end;
             if !is_whole {
                 file.write_at(begin, &end)?;
                 file.sync_data().map_err(|error| unsynced(&error))?;
             }
-            Ok(files::repair_extents(&disk, body.upload)? || !is_whole)
+            Ok(files::repair_extents(&places, body.upload)? || !is_whole)
         })
         .await
     }
@@ -391,20 +390,17 @@ impl Uploads {
 
     /// What is said of a sealed upload at its end; `None`: it is not sealed.
     pub async fn footer(&self, id: UploadId) -> Result<Option<Footer>, UploadError> {
-        let disk = self.disk.clone();
-        self.perform(move || {
-            Footer::read(&*files::open(&disk, id, false)?).map_err(|error| unread(0, &error))
-        })
-        .await
+        let places = self.places.clone();
+        self.perform(move || Footer::read(&*files::open(&places, id)?).map_err(|error| unread(0, &error)))
+            .await
     }
 
     /// As [`Self::footer`], also of a joined upload that cannot be opened.
     pub async fn owner(&self, id: UploadId) -> Result<Option<Footer>, UploadError> {
-        let disk = self.disk.clone();
+        let places = self.places.clone();
         match self.footer(id).await {
             Err(damaged @ UploadError::Damaged(_)) => {
-                let read =
-                    move || Footer::of_manifest(&*disk.open(&files::manifest_path(id), false).ok()?).ok()?;
+                let read = move || Footer::of_manifest(&*files::open_manifest(&places, id)?).ok()?;
                 self.perform(move || read().map(Some).ok_or(damaged)).await
             }
             footer => footer,
@@ -413,14 +409,15 @@ impl Uploads {
 
     /// When its file was written to last; `None`: that cannot be told.
     pub async fn written_unix_ms(&self, id: UploadId) -> Option<u64> {
-        let disk = self.disk.clone();
-        self.perform(move || Ok(files::open(&disk, id, false)?.written_unix_ms())).await.ok()?
+        let places = self.places.clone();
+        self.perform(move || Ok(files::open(&places, id)?.written_unix_ms())).await.ok()?
     }
 
     /// Gives its space back. Whoever reads it now reads on, where the system allows it. Nobody writes to it meanwhile.
     pub async fn remove(&self, id: UploadId) -> Result<(), UploadError> {
-        let disk = self.disk.clone();
-        self.perform(move || files::remove(&disk, id)).await?;
+        let places = self.places.clone();
+        self.shards.linked.lock().remove(&id);
+        self.perform(move || files::remove(&places, id)).await?;
         // Not before: whoever came in between has opened what is gone now.
         let closed = self.coming.lock().remove(&id);
         if self.blocking != Blocking::InPlace && closed.is_some() {
@@ -428,24 +425,6 @@ impl Uploads {
             real::block(move || drop(closed)).await;
         }
         Ok(())
-    }
-
-    /// All that have a file which can be read, with their footers where they were sealed.
-    pub async fn all(&self) -> Result<Vec<(UploadId, Option<Footer>)>, UploadError> {
-        let disk = self.disk.clone();
-        let names = self.perform(move || Ok(disk.list(FOLDER)?)).await?;
-        let mut all = Vec::new();
-        for id in names.iter().filter_map(|name| name.trim_end_matches(files::MANIFEST_SUFFIX).parse().ok()) {
-            match self.owner(id).await {
-                Ok(footer) => all.push((id, footer)),
-                // Removed meanwhile, or nobody knows whose it is: then it stays.
-                Err(UploadError::Absent) => {}
-                Err(error) => {
-                    tracing::error!(upload = %id, %error, "the file of an upload cannot be read, and is kept");
-                }
-            }
-        }
-        Ok(all)
     }
 
     /// One that comes in. After a start, what is there of it is hashed first.
@@ -472,16 +451,16 @@ impl Uploads {
     }
 
     async fn find(&self, id: UploadId, create: bool) -> Result<Arc<Upload>, UploadError> {
-        let disk = self.disk.clone();
-        let (file, footer, len, is_joined) = self
-            .perform(move || {
-                let file: Arc<dyn DiskFile> = files::open(&disk, id, create)?.into();
-                let footer = Footer::read(&*file).map_err(|error| unread(0, &error))?;
-                let len = footer.as_ref().map_or_else(|| file.len(), |footer| Ok(footer.size))?;
-                Ok((file, footer, len, len > 0 && files::if_found(disk.open(&path(id), false))?.is_none()))
-            })
-            .await?;
-        let number = self.folder.number();
+        let places = self.places.clone();
+        let open = move || {
+            let located = files::locate(&places, id, create)?;
+            let footer = Footer::read(&*located.file).map_err(|error| unread(0, &error))?;
+            let len = footer.as_ref().map_or_else(|| located.file.len(), |footer| Ok(footer.size))?;
+            Ok((located, footer, len))
+        };
+        let (files::Located { file, place, is_joined }, footer, len) = self.perform(open).await?;
+        let file: Arc<dyn DiskFile> = file.into();
+        let number = self.folder.number(place);
         // Now, while the bytes come: whoever seals it need not wait for another sync. Whoever goes on with an upload is
         // told of an error.
         let this = self.clone();
@@ -540,7 +519,7 @@ impl Uploads {
         };
         if self.blocking == Blocking::InPlace {
             let done = work();
-            settle(&*self.disk).await;
+            settle(&*self.places.disk).await;
             return done;
         }
         let turn = self.turns.clone().acquire_owned().await.expect("nobody closes it");

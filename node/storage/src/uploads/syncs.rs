@@ -59,9 +59,9 @@ impl Uploads {
 
     /// Takes a chunk of an object out of the page cache. Only a hint.
     pub async fn evict(&self, id: UploadId, index: u64) {
-        let disk = self.disk.clone();
+        let places = self.places.clone();
         let evict =
-            move || files::open(&disk, id, false).map(|file| file.let_go(index * CHUNK_BYTES, CHUNK_BYTES));
+            move || files::open(&places, id).map(|file| file.let_go(index * CHUNK_BYTES, CHUNK_BYTES));
         // As above, one that still comes in may be in memory only.
         if !self.is_coming(id) {
             drop(self.perform(evict).await);

@@ -3,27 +3,32 @@
 use bytes::Bytes;
 use holdfast_core::ids::{ObjectName, UploadId};
 use node_env::Blocking;
-use node_storage::uploads::{LargeBody, Part, Proved, UploadError, Uploads};
+use node_storage::uploads::{Area, LargeBody, Part, Proved, UploadError, Uploads};
 
 use crate::crash_disk::{Random, SimDisk, env, new_disk};
 
 const MIB: usize = 1 << 20;
-const ID: UploadId = UploadId(9);
+pub(crate) const ID: UploadId = UploadId(9);
 const MANIFEST: &str = "uploads/00000000000000000000000000000009.joined";
 const LINK: &str = "joined/00000000000000000000000000000065.00000000000000000000000000000009";
 
 /// Two unaligned parts with files, and an inline one.
-struct Scene {
-    disk: SimDisk,
-    uploads: Uploads,
-    parts: Vec<Part>,
+pub(crate) struct Scene {
+    pub(crate) disk: SimDisk,
+    pub(crate) uploads: Uploads,
+    pub(crate) parts: Vec<Part>,
     bytes: Vec<u8>,
     body: LargeBody,
 }
 
 impl Scene {
     async fn new() -> Self {
-        let (disk, mut bytes, mut parts) = (new_disk(1), vec![0; 2 * MIB + 500], Vec::new());
+        Self::on(new_disk(1)).await
+    }
+
+    pub(crate) async fn on(disk: SimDisk) -> Self {
+        let mut bytes = vec![0; 2 * MIB + 500];
+        let mut parts = Vec::new();
         let uploads = start(&disk);
         Random::new(1, "bytes").fill(&mut bytes);
         for (id, part) in (100..).map(UploadId).zip(bytes.chunks_exact(MIB + 7)) {
@@ -37,12 +42,17 @@ impl Scene {
         Self { disk, uploads, parts, body: body_of(ID, &bytes), bytes }
     }
 
-    async fn join(&self, uploads: &Uploads) -> Result<(), UploadError> {
+    /// The same disk, as a new process finds it.
+    pub(crate) fn restarted(self) -> Self {
+        Self { uploads: start(&self.disk), ..self }
+    }
+
+    pub(crate) async fn join(&self, uploads: &Uploads) -> Result<(), UploadError> {
         assert_eq!(uploads.join(&self.body.name, ID, self.parts.clone()).await?, self.body);
         Ok(())
     }
 
-    async fn read(&self, uploads: &Uploads) -> Vec<Proved> {
+    pub(crate) async fn read(&self, uploads: &Uploads) -> Vec<Proved> {
         let mut chunks = Vec::new();
         for (index, bytes) in (0..).zip(self.bytes.chunks(MIB)) {
             chunks.push(uploads.read_from_disk(&self.body, index).await.unwrap());
@@ -52,8 +62,20 @@ impl Scene {
     }
 }
 
-fn start(disk: &SimDisk) -> Uploads {
+pub(crate) fn start(disk: &SimDisk) -> Uploads {
     Uploads::open(&env(disk, 1, Blocking::InPlace)).unwrap()
+}
+
+/// What a node does after its start.
+pub(crate) async fn remove_strays(uploads: &Uploads) {
+    for area in [Area::Incoming, Area::Legacy] {
+        let mut walk = uploads.walk(area);
+        while !walk.is_done() {
+            for links in uploads.next_page(&mut walk).await.unwrap().links {
+                uploads.remove_if_stray(links).await.unwrap();
+            }
+        }
+    }
 }
 
 fn body_of(upload: UploadId, bytes: &[u8]) -> LargeBody {
@@ -95,6 +117,7 @@ async fn a_power_loss_at_any_step_leaves_it_whole_or_without_a_trace() {
         for round in 0..crate::sized(6, 60) {
             let disk = point.power_loss(|_| round == 0 || round > 1 && random.one_in(2));
             let (uploads, is_there) = (start(&disk), disk.durable(MANIFEST).is_some());
+            remove_strays(&uploads).await;
             outcomes[usize::from(is_there)] += 1;
             assert!(is_there || disk.files() == before, "{:?}", disk.files());
             scene.join(&uploads).await.unwrap();

@@ -5,6 +5,7 @@
 
 mod crash_disk;
 mod joined_uploads;
+mod sharded_uploads;
 mod slow_disk;
 mod store_compaction;
 mod store_crash;

@@ -46,6 +46,7 @@ impl Disk for Attached {
     fn open(&self, path: &str, create: bool) -> io::Result<Box<dyn DiskFile>> {
         let mut state = self.disk.0.lock();
         state.check(self.life)?;
+        state.lookups.update(|count| count + 1);
         let at = match state.names.find(path) {
             Some(at) => at,
             None if create => {
@@ -69,7 +70,9 @@ impl Disk for Attached {
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         let state = self.disk.0.lock();
         state.check(self.life)?;
-        Ok(state.names.list(folder))
+        let names = state.names.list(folder);
+        state.lookups.update(|count| count + names.len() as u64);
+        Ok(names)
     }
 
     fn create_dir(&self, folder: &str) -> io::Result<()> {

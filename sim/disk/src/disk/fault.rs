@@ -140,7 +140,9 @@ impl FileKind {
             Self::Sums => path.starts_with("heads.sums"),
             Self::Identity => path.starts_with("identity"),
             Self::Layout => path.starts_with("layout.json") || path.starts_with("nodes.json"),
-            Self::Uploads => matches!(path.split('/').next(), Some("uploads" | "joined")),
+            Self::Uploads => {
+                matches!(path.split('/').next(), Some("incoming" | "bodies" | "uploads" | "joined"))
+            }
         }
     }
 }

@@ -13,6 +13,7 @@ mod file;
 mod latency;
 mod names;
 mod paged;
+mod uploads;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,6 +77,8 @@ struct State {
     power_off_in: Option<u64>,
     /// The folder in which a new file begins that count, and the count.
     power_off_after: Option<(&'static str, u64)>,
+    /// Attempts to open a file, and names that listings have returned.
+    lookups: std::cell::Cell<u64>,
     /// Operations that changed something, so far: all, and by path (and what else is counted by a name).
     operations: u64,
     counts: BTreeMap<String, u64>,
@@ -115,6 +118,7 @@ impl SimDisk {
             capacity: None,
             power_off_in: None,
             power_off_after: None,
+            lookups: Default::default(),
             operations: 0,
             counts: BTreeMap::new(),
             faults: Faults::default(),
@@ -300,6 +304,11 @@ impl SimDisk {
     /// Operations that changed something, so far.
     pub fn operations(&self) -> u64 {
         self.0.lock().operations
+    }
+
+    /// Attempts to open a file plus the names that listings have returned, so far.
+    pub fn lookups(&self) -> u64 {
+        self.0.lock().lookups.get()
     }
 
     /// The names of all files, as a process sees them.

@@ -30,7 +30,7 @@ impl Names {
 
     pub(super) fn list(&self, folder: &str) -> Vec<String> {
         let prefix = if folder.is_empty() { String::new() } else { format!("{folder}/") };
-        let names = self.now.keys().filter_map(|name| name.strip_prefix(&prefix));
+        let names = self.now.range(prefix.clone()..).map_while(|(name, _)| name.strip_prefix(&prefix));
         names.filter(|name| !name.contains('/')).map(str::to_owned).collect()
     }
 

@@ -72,7 +72,7 @@ pub(super) fn to_files(disk: &SimDisk, count: usize, random: &mut Random) {
 
 /// Those of large objects.
 pub(super) fn files(disk: &SimDisk) -> Vec<String> {
-    disk.files().into_iter().filter(|file| file.starts_with("uploads/")).collect()
+    disk.upload_files().into_values().collect()
 }
 
 pub(super) fn swap(disk: &SimDisk, file: &str, other: &str) {

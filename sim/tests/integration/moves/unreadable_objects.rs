@@ -29,14 +29,14 @@ fn key_in(bucket: &str, partition: Partition) -> String {
 /// Corrupts every large object of a node, or undoes that.
 fn flip_all(world: &World, node: &str) {
     let disk = world.disk(node);
-    for file in disk.files().into_iter().filter(|file| file.starts_with("uploads/")) {
+    for file in disk.upload_files().into_values() {
         disk.edit(&file, |bytes| bytes[100] ^= 1);
     }
 }
 
 fn bodies_on(world: &World, node: &str) -> BTreeSet<Vec<u8>> {
     let disk = world.disk(node);
-    let files = disk.files().into_iter().filter(|file| file.starts_with("uploads/"));
+    let files = disk.upload_files().into_values();
     files.map(|file| disk.durable(&file).unwrap()).collect()
 }
 
@@ -107,4 +107,38 @@ scenario!(a_missed_body_is_still_missed_once_it_is_an_old_version, options(), |w
     put_all(world, 1);
     world.run_for(Duration::from_secs(10));
     assert!(is_new_node_stuck(world), "the new replica claims to have everything");
+});
+
+scenario!(a_corrupt_old_version_is_still_known_after_a_restart, options(), |world| {
+    const VERSIONED: &str = "versioned";
+    let put = |world: &mut World, bytes: usize| {
+        world.call("c0", async move |client| {
+            client.raw().put(VERSIONED, "key", vec![7; bytes], PutOptions::default()).await.unwrap();
+        });
+        world.run_for(Duration::from_secs(1));
+    };
+    let is_named = |world: &mut World| {
+        let status =
+            async |client: SimClient| client.only("n0").cluster_status_with_warnings().await.unwrap();
+        let (_, warnings) = world.call("c0", status);
+        warnings.iter().any(|warning| warning.contains("corrupt"))
+    };
+    world.wait_whole();
+    world.call("c0", async |client| {
+        client.raw().configure_bucket(VERSIONED, "versioning = true").await.unwrap();
+    });
+    put(world, LARGE_BYTES);
+    world.nodes().iter().for_each(|node| flip_all(world, node));
+    world.call("c0", async |client| {
+        assert!(client.raw().get(VERSIONED, "key", holdfast::GetOptions::default()).await.is_err());
+    });
+    put(world, 1);
+    world.run_for(Duration::from_secs(15));
+    assert!(is_named(world));
+    for node in world.nodes() {
+        world.kill(&node);
+        world.restart(&node);
+    }
+    world.run_for(Duration::from_secs(4));
+    assert!(is_named(world));
 });

@@ -39,9 +39,8 @@ fn cli(bed: &Bed, arguments: &[&str]) -> String {
 }
 
 fn upload_files(bed: &Bed) -> usize {
-    let files = |node: &holdfast_tests::node::Node| {
-        std::fs::read_dir(node.options().data.join("uploads")).unwrap().count()
-    };
+    let files =
+        |node: &holdfast_tests::node::Node| holdfast_tests::upload_files::all(&node.options().data).len();
     bed.cluster.nodes.iter().map(files).sum()
 }
 
@@ -161,9 +160,12 @@ fn unfinished_uploads_count_over_restarts_until_an_operator_aborts_them() {
         cli(&bed, &["upload", "abort", "b", "--all"]);
         // An abort needs a quorum. A replica that is still reconnecting keeps its chunks until they expire.
         for upload in listed.as_array().unwrap() {
-            let file = format!("uploads/{}", upload["id"].as_str().unwrap());
+            let has_file = |node: &&holdfast_tests::node::Node| {
+                let files = holdfast_tests::upload_files::all(&node.options().data);
+                files.iter().any(|file| file.ends_with(upload["id"].as_str().unwrap()))
+            };
             until("a majority has removed the file", PATIENCE, || async {
-                bed.cluster.nodes.iter().filter(|node| node.options().data.join(&file).exists()).count() <= 1
+                bed.cluster.nodes.iter().filter(has_file).count() <= 1
             })
             .await;
         }

@@ -1,6 +1,7 @@
 //! Gives space back: deletes unreferenced segments, compacts sparse ones, migrates legacy bodies, and has a bloated index
 //! rebuilt. [`holdfast_core::compaction`] decides. It runs after checkpoints, and sleeps on an idle store.
 
+mod lengths;
 mod migration;
 mod relocator;
 mod sweeper;

@@ -6,6 +6,7 @@ use holdfast_core::compaction::Segment;
 use holdfast_core::sometimes;
 
 use super::Stall;
+use super::lengths::Lengths;
 use crate::disk::is_out_of_files;
 use crate::store::index::base_files::{BASE_FILE, BaseFiles};
 use crate::store::shared::Shared;
@@ -26,8 +27,11 @@ pub(super) struct Survey {
 
 #[derive(Default)]
 pub(super) struct Sweeper {
-    /// The lengths of checkpointed segments.
-    lengths: BTreeMap<u64, u64>,
+    lengths: Lengths,
+    /// The index's live bytes by segment, kept up to date with its changes. A stale figure is too high.
+    live_bytes: BTreeMap<u64, u64>,
+    /// The segments whose live bytes are to be read again.
+    stale: BTreeSet<u64>,
     /// Segments below this are in `lengths`. `None`: the folder has not been listed yet.
     measured_below: Option<u64>,
     /// While a corrupt index is set aside, segments below this may hold the only bodies of its records.
@@ -36,42 +40,60 @@ pub(super) struct Sweeper {
 
 impl Sweeper {
     pub(super) fn survey(&mut self, shared: &Shared) -> Result<Survey, Stall> {
-        let (disk, base) = (&*shared.disk, shared.base());
-        let (wal_first, usage, legacy_bodies) =
-            shared.read_base(&base, |base| Ok((base.wal_first()?, base.usage()?, base.legacy_bodies()?)))?;
+        let disk = &*shared.disk;
+        // Before the snapshot, which then has these changes.
+        self.stale.append(&mut shared.changed_segments.lock());
+        let base = shared.base();
+        let (wal_first, usage, legacy_bodies) = shared.read_base(&base, |base| {
+            let wal_first = base.wal_first()?;
+            let usage = match self.measured_below {
+                Some(measured) => {
+                    base.usage_of(&self.stale.iter().copied().chain(measured..wal_first).collect())?
+                }
+                None => base.usage()?,
+            };
+            Ok((wal_first, usage, base.legacy_bodies()?))
+        })?;
         drop(base);
+        for number in std::mem::take(&mut self.stale) {
+            self.live_bytes.remove(&number);
+        }
+        self.live_bytes.extend(&usage.live_bytes);
         let new: BTreeSet<u64> = match self.measured_below {
             Some(measured) => (measured..wal_first).collect(),
             None => {
                 self.spared_below = wal_first;
-                [Kind::Log.list(disk)?, Kind::Bodies.list(disk)?]
-                    .into_iter()
-                    .flatten()
-                    .chain(usage.live_bytes.keys().copied())
-                    .collect()
+                let files = BTreeSet::from_iter([Kind::Log.list(disk)?, Kind::Bodies.list(disk)?].concat());
+                self.lengths = Lengths::read(disk);
+                self.lengths.bytes.retain(|number, _| *number < wal_first && files.contains(number));
+                let known = files.into_iter().chain(usage.live_bytes.keys().copied());
+                known.filter(|number| !self.lengths.bytes.contains_key(number)).collect()
             }
         };
         for &number in new.range(..wal_first) {
             match shared.bodies.segments.shared(number).and_then(|file| file.len()) {
-                Ok(bytes) => drop(self.lengths.insert(number, bytes)),
+                Ok(bytes) => drop(self.lengths.bytes.insert(number, bytes)),
                 Err(error) if is_out_of_files(&error) => return Err(error.into()),
-                Err(_) if usage.live_bytes.contains_key(&number) => shared.bodies.damage.suspect(number),
+                Err(_) if self.live_bytes.contains_key(&number) => shared.bodies.damage.suspect(number),
                 Err(_) => {}
             }
+        }
+        if shared.look_for_room() {
+            self.lengths.store_if_due(disk);
         }
         self.measured_below = Some(wal_first);
         if self.spared_below > 0 && !BaseFiles::SET_ASIDE.is_there(disk)? {
             self.spared_below = 0;
         }
 
-        let all = self.lengths.iter().map(|(&number, &bytes)| Segment {
+        let all = self.lengths.bytes.iter().map(|(&number, &bytes)| Segment {
             number,
             bytes,
-            live_bytes: usage.live_bytes.get(&number).copied().unwrap_or(0),
+            live_bytes: self.live_bytes.get(&number).copied().unwrap_or(0),
         });
         {
             let mut space = shared.space.lock();
-            space.segment_bytes = self.lengths.values().sum();
+            space.segment_bytes = self.lengths.bytes.values().sum();
             space.garbage_bytes = all.clone().map(|segment| segment.garbage_bytes()).sum();
             space.unmigrated_bodies = legacy_bodies.unwrap_or(0);
         }
@@ -95,7 +117,7 @@ impl Sweeper {
         for segment in segments {
             sometimes!("an unreferenced segment is deleted");
             shared.bodies.segments.remove(segment.number)?;
-            self.lengths.remove(&segment.number);
+            self.lengths.bytes.remove(&segment.number);
             let mut space = shared.space.lock();
             space.segment_bytes -= segment.bytes;
             space.garbage_bytes -= segment.garbage_bytes();

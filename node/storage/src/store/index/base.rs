@@ -3,8 +3,8 @@
 //! Every durable commit here is rare and large. It runs with quick repair, so that an unclean stop costs no walk of the file.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Deref;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -119,6 +119,8 @@ pub(in crate::store) struct Base {
     disk: Arc<dyn Disk>,
     files: BaseFiles,
     options: StoreOptions,
+    /// The segments whose live bytes the commits may have changed. The caller empties it.
+    pub(in crate::store) changed_segments: parking_lot::Mutex<BTreeSet<u64>>,
 }
 
 impl Base {
@@ -139,7 +141,15 @@ impl Base {
         let database = guarded(|| builder.create_with_backend(backend.clone()))
             .map_err(OpenError::Damaged)?
             .map_err(|error| open_error(error.into()))?;
-        Ok(Self { database: Guarded(Some(database)), backend, disk, files, options: options.clone() })
+        let database = Guarded(Some(database));
+        Ok(Self {
+            database,
+            backend,
+            disk,
+            files,
+            options: options.clone(),
+            changed_segments: Default::default(),
+        })
     }
 
     /// Opens other files with the same options.
@@ -166,7 +176,8 @@ impl Base {
 
     /// Opens the file again, after a write that found no room.
     pub(in crate::store) fn reopen(&mut self) -> Result<(), OpenError> {
-        *self = Self::open(Arc::clone(&self.disk), self.files, &self.options)?;
+        let changed_segments = std::mem::take(&mut self.changed_segments);
+        *self = Self { changed_segments, ..Self::open(Arc::clone(&self.disk), self.files, &self.options)? };
         Ok(())
     }
 
@@ -302,7 +313,7 @@ impl Base {
                 let part;
                 (part, rest) = rest.split_at_mut(len);
                 on_part(generation.records.len() - rest.len());
-                write_heads(&transaction, part)?;
+                write_heads(&transaction, part, &mut self.changed_segments.lock())?;
                 ranges::follow(
                     &mut transaction.open_table(RANGES)?,
                     &transaction.open_table(HEADS)?,
@@ -469,6 +480,7 @@ fn write_the_rest(
         format::push_purge(&mut bytes, *purge);
         purged.insert(partition.number(), bytes.as_slice())?;
     }
+    super::released::write(transaction, &generation.released)?;
     let mut meta = transaction.open_table(META)?;
     meta.insert(META_GIVEN_BACK, given_back.to_le_bytes().as_slice())?;
     wal_first.map_or(Ok(()), |wal_first| insert_wal_first(&mut meta, wal_first, secret))

@@ -1,5 +1,7 @@
 //! What a checkpoint does to one key of the index.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use redb::WriteTransaction;
 
@@ -29,10 +31,12 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Writes the heads, whose keys ascend, and the segments' live bytes. Fills in what each change replaced.
+/// Writes the heads, whose keys ascend, and the segments' live bytes. Fills in what each change replaced, and adds the
+/// segments to `changed_segments`.
 pub(in crate::store) fn write_heads(
     transaction: &WriteTransaction,
     changes: &mut [Change<'_>],
+    changed_segments: &mut BTreeSet<u64>,
 ) -> Result<(), redb::Error> {
     let values: Vec<_> = changes.iter().map(|change| location::join(change.location, change.head)).collect();
     let mut rows: Vec<_> = changes
@@ -47,5 +51,6 @@ pub(in crate::store) fn write_heads(
         let (_, head) = location::split(old);
         (change.old, change.freed) = (Counted::of(change.key, head), head.len() as u64);
     })?;
+    changed_segments.extend(usage.segments());
     usage.write(transaction)
 }

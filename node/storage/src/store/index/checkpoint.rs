@@ -104,11 +104,12 @@ struct Pieces {
     fitted: usize,
     /// The last key that is in redb's file. Empty: none.
     written: Bytes,
+    has_tried_releases: bool,
 }
 
 impl Pieces {
     fn new() -> Self {
-        Self { records: PIECE_RECORDS.get(), fitted: 0, written: Bytes::new() }
+        Self { records: PIECE_RECORDS.get(), fitted: 0, written: Bytes::new(), has_tried_releases: false }
     }
 
     /// One has fitted, up to this key.
@@ -420,6 +421,15 @@ impl Checkpointer {
         if self.pieces.is_none() && !self.shared.look_for_room() {
             self.pieces = Some(Pieces::new());
         }
+        // Before the heads: a replay would not see what a written piece has replaced. They are only hints, and get one attempt.
+        if self.pieces.as_mut().is_some_and(|pieces| !std::mem::replace(&mut pieces.has_tried_releases, true))
+        {
+            for rows in Vec::from_iter(job.frozen.released.clone()).chunks(PIECE_RECORDS.get()) {
+                let released = rows.iter().copied().collect();
+                self.commit_some(&Generation { released, ..Generation::default() }, None)?;
+                self.publish(CheckpointPhase::Running).map_err(CommitError::Failed)?;
+            }
+        }
         while let Some(Pieces { records: limit, written, .. }) = &self.pieces {
             // What a commit has freed can be used from the second one after it on.
             self.commit_some(&Generation::default(), None)?;
@@ -465,6 +475,7 @@ impl Checkpointer {
             let frozen = if phase == CheckpointPhase::Idle { published.memtable.frozen.take() } else { None };
             (old, frozen)
         };
+        self.shared.changed_segments.lock().append(&mut self.base.changed_segments.lock());
         Ok(())
     }
 }

@@ -5,11 +5,12 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_core::ids::Partition;
+use holdfast_core::ids::{Partition, UploadId};
 use holdfast_core::register::Purge;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
 
+use super::released::Row;
 use crate::store::error::StoreError;
 use crate::store::format;
 use crate::store::format::Place;
@@ -54,6 +55,12 @@ impl Entry {
         format::says_body(&self.head, Place::Beside)
     }
 
+    /// The upload that this entry names and its successor does not.
+    pub(in crate::store) fn released_by(&self, key: &[u8], successor: &Held) -> Option<UploadId> {
+        let upload_of = |entry| format::upload_of(key, entry).ok().flatten();
+        upload_of(self).filter(|upload| successor.as_ref().and_then(upload_of) != Some(*upload))
+    }
+
     /// The bytes of its body in the log.
     pub(in crate::store) fn logged_bytes(&self) -> u64 {
         self.location.map_or(0, |location| location.bytes.into())
@@ -69,6 +76,8 @@ pub(in crate::store) struct Generation {
     pub(in crate::store) records: BTreeMap<Bytes, Held>,
     pub(in crate::store) promises: BTreeMap<Partition, Term>,
     pub(in crate::store) purges: BTreeMap<Partition, Purge>,
+    /// The changes to the table of [released uploads](super::released).
+    pub(in crate::store) released: BTreeMap<UploadId, Row>,
     /// Bytes of the log that they took: what memory and a replay cost.
     pub(in crate::store) log_bytes: u64,
     /// Bytes of the bodies that they replaced, which become garbage with their checkpoint.
@@ -77,7 +86,10 @@ pub(in crate::store) struct Generation {
 
 impl Generation {
     pub(in crate::store) fn is_empty(&self) -> bool {
-        self.records.is_empty() && self.promises.is_empty() && self.purges.is_empty()
+        self.records.is_empty()
+            && self.promises.is_empty()
+            && self.purges.is_empty()
+            && self.released.is_empty()
     }
 
     pub(in crate::store) fn promise(&mut self, partition: Partition, term: Term) {
@@ -98,6 +110,14 @@ impl Generation {
 
     pub(in crate::store) fn store(&mut self, key: Bytes, held: Held) {
         self.records.insert(key, held);
+    }
+
+    /// As [`Self::store`], for a fact from the log.
+    pub(in crate::store) fn replay(&mut self, key: Bytes, held: Held) {
+        if let Some(Some(previous)) = self.records.get(&key) {
+            self.released.extend(previous.released_by(&key, &held).map(|id| (id, Row::Add)));
+        }
+        self.store(key, held);
     }
 }
 

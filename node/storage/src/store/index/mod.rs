@@ -18,6 +18,7 @@ pub(super) mod read_ahead;
 pub(super) mod rebuild;
 pub(super) mod record_cache;
 pub(super) mod recount;
+pub(super) mod released;
 pub(super) mod scan;
 pub(super) mod snapshot;
 pub(super) mod sums;

@@ -12,6 +12,8 @@ use node_env::Disk;
 use super::base::{Base, CommitError, Upkeep};
 use super::base_files::{BaseFiles, if_there};
 use super::memtable::Generation;
+use super::released::Row;
+use super::snapshot::Snapshot;
 use crate::store::shared::Shared;
 
 const NEW: BaseFiles = BaseFiles { base: "heads.redb.rebuilt", sums: "heads.sums.rebuilt" };
@@ -41,7 +43,9 @@ impl Rebuild {
             .read_base(&shared.base(), |base| base.entries_after(&self.reached, from.rebuild_records()))?;
         let Some((last, _)) = entries.last() else {
             let meta = from.sound_meta()?;
+            let released = shared.read_base(&shared.base(), Snapshot::released)?;
             let rest = Generation {
+                released: released.into_iter().map(|id| (id, Row::Add)).collect(),
                 promises: meta.promised.into_iter().collect(),
                 purges: meta.purged.into_iter().collect(),
                 ..Generation::default()

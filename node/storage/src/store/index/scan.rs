@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use holdfast_core::background::Amount;
-use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition};
+use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::limit::Limit;
 use holdfast_core::listing;
 use holdfast_core::partition_set::PartitionSet;
@@ -199,6 +199,18 @@ pub(in crate::store) fn ballots(
         (key, ballot)
     });
     Ok(BallotPage { entries: entries.collect(), reached })
+}
+
+/// The uploads that the heads after the stored key `after` name, and the key up to which it has looked. `None`: the end.
+pub(in crate::store) fn uploads(
+    shared: &Shared,
+    after: &[u8],
+) -> Result<(Vec<UploadId>, Option<Bytes>), StoreError> {
+    let start = if after.is_empty() { Vec::new() } else { [after, b"\0"].concat() };
+    let rows = merged(shared, &start, None, ROWS_MAX.get())?;
+    let reached = rows.last().filter(|_| rows.len() >= ROWS_MAX.get()).map(|(key, _)| key.clone());
+    let upload_of = |(key, row): (Bytes, Row)| format::upload_of(&key, &row.entry(&key).ok()?).ok()?;
+    Ok((rows.into_iter().filter_map(upload_of).collect(), reached))
 }
 
 /// A key that was deleted.

@@ -1,9 +1,11 @@
 //! Reading the checkpointed store: one long-lived view of what the last checkpoint has left.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use holdfast_core::ids::UploadId;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
@@ -17,6 +19,7 @@ use super::legacy::{self, Legacy};
 use super::memtable::Entry;
 use super::ranges::{self, RangePage};
 use super::record_cache::RecordCache;
+use super::released::{self, RELEASED};
 use super::usage::{USAGE, Usage};
 use crate::store::error::StoreError;
 use crate::store::wal::bodies::{Bodies, Source};
@@ -36,6 +39,7 @@ pub(in crate::store) struct Snapshot {
     heads: ReadOnlyTable<&'static [u8], &'static [u8]>,
     meta: ReadOnlyTable<&'static str, &'static [u8]>,
     usage: Option<ReadOnlyTable<u64, u64>>,
+    released: Option<ReadOnlyTable<u128, ()>>,
     legacy: Legacy,
     ranges: Option<ReadOnlyTable<&'static [u8], &'static [u8]>>,
     records: RecordCache,
@@ -48,6 +52,7 @@ impl Snapshot {
             heads: transaction.open_table(HEADS)?,
             meta: transaction.open_table(META)?,
             usage: optional_table(transaction, USAGE)?,
+            released: optional_table(transaction, RELEASED)?,
             legacy: Legacy::open(transaction)?,
             ranges: optional_table(transaction, RANGES)?,
             records: RecordCache::new(),
@@ -133,6 +138,19 @@ impl Snapshot {
 
     pub(in crate::store) fn usage(&self) -> Result<Usage, StoreError> {
         read(|| self.usage.as_ref().map_or_else(|| Ok(Usage::default()), Usage::read))
+    }
+
+    /// As [`Self::usage`], with the live bytes of only these segments.
+    pub(in crate::store) fn usage_of(&self, segments: &BTreeSet<u64>) -> Result<Usage, StoreError> {
+        read(|| {
+            self.usage
+                .as_ref()
+                .map_or_else(|| Ok(Usage::default()), |table| Usage::read_some(table, segments))
+        })
+    }
+
+    pub(in crate::store) fn released(&self) -> Result<Vec<UploadId>, StoreError> {
+        read(|| self.released.as_ref().map_or_else(|| Ok(Vec::new()), released::read))
     }
 
     /// Also if that cannot be read.

@@ -1,7 +1,7 @@
 //! The live bytes of each segment. They change in the transaction that changes the heads, so a segment without a row is
 //! referenced by no head.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use redb::{ReadOnlyTable, ReadableTable as _, StorageError, TableDefinition, WriteTransaction};
 
@@ -23,6 +23,17 @@ impl Usage {
     pub(in crate::store) fn read(table: &ReadOnlyTable<u64, u64>) -> Result<Self, StorageError> {
         let rows = table.iter()?.map(|row| row.map(|(segment, bytes)| (segment.value(), bytes.value())));
         let mut live_bytes: BTreeMap<_, _> = rows.collect::<Result<_, _>>()?;
+        Ok(Self { head_bytes: live_bytes.remove(&INDEX).unwrap_or(0), live_bytes })
+    }
+
+    pub(in crate::store) fn read_some(
+        table: &ReadOnlyTable<u64, u64>,
+        segments: &BTreeSet<u64>,
+    ) -> Result<Self, StorageError> {
+        let mut live_bytes = BTreeMap::new();
+        for &row in segments.iter().chain(&[INDEX]) {
+            live_bytes.extend(table.get(row)?.map(|bytes| (row, bytes.value())));
+        }
         Ok(Self { head_bytes: live_bytes.remove(&INDEX).unwrap_or(0), live_bytes })
     }
 }
@@ -49,6 +60,10 @@ impl UsageDelta {
         if let Some(location) = location {
             change(location.segment(), RECORD_FIXED_BYTES + key.len() + head.len() + location.bytes as usize);
         }
+    }
+
+    pub(in crate::store) fn segments(&self) -> impl Iterator<Item = u64> {
+        self.0.keys().copied().filter(|row| *row != INDEX)
     }
 
     pub(in crate::store) fn write(self, transaction: &WriteTransaction) -> Result<(), redb::Error> {

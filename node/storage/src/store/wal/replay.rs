@@ -102,7 +102,7 @@ fn replay_segment(
                 Fact::Promise(partition, term) => facts.promise(partition, term),
                 Fact::Record(key, entry) => {
                     let position = FramePosition { segment: segment.number, offset: at as u64 };
-                    facts.store(key, Some(entry.located(&bytes[at..], position)));
+                    facts.replay(key, Some(entry.located(&bytes[at..], position)));
                 }
                 Fact::Head(key, entry) => {
                     let Some(Some(previous)) = facts.records.get(&key) else {
@@ -113,9 +113,9 @@ fn replay_segment(
                         ));
                     };
                     sometimes!("a head is replayed that keeps an earlier body");
-                    facts.store(key, Some(entry.with_body_of(previous)));
+                    facts.replay(key, Some(entry.with_body_of(previous)));
                 }
-                Fact::Forgotten(key) => facts.store(key, None),
+                Fact::Forgotten(key) => facts.replay(key, None),
                 Fact::Purge(partition, purge) => facts.purge(partition, purge),
             }
         }

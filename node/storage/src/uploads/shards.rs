@@ -1,0 +1,199 @@
+//! Moves the files of named uploads into their shards: link, sync the shard, and only then unlink. A crash at any step leaves
+//! the old name, which hides the new one and is moved again.
+
+use std::collections::BTreeSet;
+
+use holdfast_core::ids::UploadId;
+use holdfast_core::sometimes;
+use parking_lot::Mutex;
+
+use super::files::{self, Joined, if_found};
+use super::places::{Place, Places, SHARDS_FOLDER};
+use super::{UploadError, Uploads};
+use crate::disk::{is_disk_full, is_out_of_files};
+
+/// The state of the moves.
+#[derive(Default)]
+pub(super) struct Shards {
+    /// The plain files that have both names. A removal takes its upload out: the id may be created again before the move ends.
+    pub(super) linked: Mutex<BTreeSet<UploadId>>,
+    /// The shards whose own names are known to be durable.
+    durable: Mutex<BTreeSet<Place>>,
+}
+
+/// A plain file with a second name in its shard.
+#[derive(Debug)]
+pub struct Linked {
+    id: UploadId,
+    source: Place,
+}
+
+/// The result of [`Uploads::link_into_shard`].
+#[derive(Debug)]
+pub enum Linking {
+    /// The move goes on with [`Uploads::sync_shards`].
+    Linked(Linked),
+    /// The upload is in its shard, or is gone.
+    Done,
+    /// The upload stays, because it is open or corrupt, or the file system has no hard links.
+    Stays,
+}
+
+impl Linked {
+    /// The upload.
+    pub fn id(&self) -> UploadId {
+        self.id
+    }
+}
+
+impl Uploads {
+    /// Whether files move into shards.
+    pub fn is_sharded(&self) -> bool {
+        self.places.is_sharded()
+    }
+
+    /// Begins to use the shards if the data folder has recorded feature level 5.
+    pub async fn follow_level(&self) {
+        let places = self.places.clone();
+        drop(
+            self.perform(move || {
+                places.follow_level();
+                Ok(())
+            })
+            .await,
+        );
+    }
+
+    /// Whether an upload has a file outside its shard.
+    pub async fn is_outside_shard(&self, id: UploadId) -> Result<bool, UploadError> {
+        let places = self.places.clone();
+        self.perform(move || Ok(files::locate(&places, id, false)?.place != places.shard_of(id))).await
+    }
+
+    /// Begins to move a plain file, or moves a joined upload entirely. Nobody else may change the upload meanwhile.
+    pub async fn link_into_shard(&self, id: UploadId) -> Result<Linking, UploadError> {
+        assert!(self.is_sharded(), "older releases do not look into shards");
+        self.folder.check()?;
+        if self.is_coming(id) {
+            return Ok(Linking::Stays);
+        }
+        let places = self.places.clone();
+        let shards = self.shards.clone();
+        self.perform(move || {
+            let found = match files::locate(&places, id, false) {
+                Err(UploadError::Absent) => return Ok(Linking::Done),
+                Err(UploadError::Damaged(_)) => return Ok(Linking::Stays),
+                found => found?,
+            };
+            let source = found.place;
+            let shard = places.shard_of(id);
+            if source == shard {
+                return Ok(Linking::Done);
+            }
+            // A crash may have left an earlier attempt, or brought back an earlier file of this id.
+            for hidden in places.of(id).filter(|place| *place > source) {
+                files::remove_from(&places, hidden, id)?;
+            }
+            places.disk.create_dir(&shard.folder())?;
+            if found.is_joined {
+                return shards.move_joined(&places, source, id);
+            }
+            if !link(&places, &source.file(id), &shard.file(id))? {
+                return Ok(Linking::Stays);
+            }
+            shards.linked.lock().insert(id);
+            Ok(Linking::Linked(Linked { id, source }))
+        })
+        .await
+    }
+
+    /// Makes the new names durable. After all links, so that the file system commits them together.
+    pub async fn sync_shards(&self, linked: &[Linked]) -> Result<(), UploadError> {
+        let touched = BTreeSet::from_iter(linked.iter().map(|it| self.places.shard_of(it.id)));
+        if touched.is_empty() {
+            return Ok(());
+        }
+        let places = self.places.clone();
+        let shards = self.shards.clone();
+        self.perform(move || shards.sync(&places, &touched)).await
+    }
+
+    /// Ends a move, after [`Self::sync_shards`]. Nobody else may change the upload meanwhile.
+    pub async fn unlink_source(&self, Linked { id, source }: Linked) -> Result<(), UploadError> {
+        if !self.shards.linked.lock().remove(&id) {
+            return Ok(());
+        }
+        sometimes!("a named file has moved into its shard");
+        let places = self.places.clone();
+        self.perform(move || files::remove_from(&places, source, id)).await
+    }
+
+    /// Makes the ends of moves durable. An old name that came back would keep a deleted file as if it were an unfinished upload.
+    pub async fn sync_sources(&self) -> Result<(), UploadError> {
+        let places = self.places.clone();
+        let sources =
+            [Place::Incoming].into_iter().chain(places.has_legacy().then_some(Place::Legacy)).collect();
+        self.perform(move || places.sync_all(&sources)).await
+    }
+
+    /// Makes the removal of these uploads from their shards durable. No start would find them there.
+    pub async fn sync_removals(&self, removed: &[UploadId]) -> Result<(), UploadError> {
+        if !self.is_sharded() {
+            return Ok(());
+        }
+        let touched = BTreeSet::from_iter(removed.iter().map(|id| self.places.shard_of(*id)));
+        let places = self.places.clone();
+        self.perform(move || places.sync_all(&touched)).await
+    }
+}
+
+impl Shards {
+    fn move_joined(&self, places: &Places, source: Place, id: UploadId) -> Result<Linking, UploadError> {
+        let shard = places.shard_of(id);
+        let touched = BTreeSet::from([shard]);
+        // The draft tells a removal of the links, if the move is interrupted.
+        if !link(places, &source.manifest(id), &shard.draft(id))? {
+            return Ok(Linking::Stays);
+        }
+        self.sync(places, &touched)?;
+        for part in BTreeSet::from_iter(Joined::parts_at(places, source, id)?) {
+            if_found(places.disk.remove(&shard.link(part, id)))?;
+            // A missing link is missing afterwards too, and is repaired like any corrupt chunk.
+            let is_there = if_found(places.disk.open(&source.link(part, id), false))?.is_some();
+            if is_there && !link(places, &source.link(part, id), &shard.link(part, id))? {
+                return Ok(Linking::Stays);
+            }
+        }
+        self.sync(places, &touched)?;
+        places.disk.rename(&shard.draft(id), &shard.manifest(id))?;
+        self.sync(places, &touched)?;
+        sometimes!("a joined upload has moved into its shard");
+        files::remove_from(places, source, id).map(|()| Linking::Done)
+    }
+
+    fn sync(&self, places: &Places, touched: &BTreeSet<Place>) -> Result<(), UploadError> {
+        places.sync_all(touched)?;
+        if !touched.is_subset(&self.durable.lock()) {
+            places.sync(SHARDS_FOLDER)?;
+            places.sync("")?;
+            self.durable.lock().extend(touched);
+        }
+        if places.has_legacy() {
+            // A removed file that came back there would hide the one in the shard.
+            places.sync(&Place::Legacy.folder())?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether the link was made. Not every file system has hard links, so a refusal is no failure of the disk.
+fn link(places: &Places, from: &str, to: &str) -> Result<bool, UploadError> {
+    match places.disk.link(from, to) {
+        Ok(()) => Ok(true),
+        Err(error) if is_disk_full(&error) || is_out_of_files(&error) => Err(error.into()),
+        Err(error) => {
+            tracing::debug!(%error, from, "cannot hard-link a file into its shard");
+            Ok(false)
+        }
+    }
+}
