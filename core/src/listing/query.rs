@@ -116,6 +116,11 @@ impl Query {
         Self { after: Some(after), ..self.clone() }
     }
 
+    /// What keys are rolled up at.
+    pub fn delimiter(&self) -> Option<&str> {
+        self.delimiter.as_deref()
+    }
+
     /// Whether keys are rolled up.
     pub(super) fn rolls_up(&self) -> bool {
         self.delimiter.is_some()

@@ -11,6 +11,7 @@ mod events;
 mod forward;
 mod inventory;
 mod lister;
+mod local_listing;
 mod mutation;
 mod peer_service;
 mod promise;

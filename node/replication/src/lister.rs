@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, NodeId, ObjectKey, ObjectName, Partition};
-use holdfast_core::listing::{Effect, Entry, Keys, ListMerge, Listing, Query};
+use holdfast_core::listing::{Effect, Keys, LaterRuns, ListMerge, Listing, Query, Run};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
@@ -17,12 +17,13 @@ use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView, no_layout};
 use node_env::tasks;
 use node_storage::name_of;
-use node_storage::store::{ScanPage, ScanStart, Store};
+use node_storage::store::{ScanStart, Store};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::audit::Audit;
 use crate::inventory::list_ballots;
+use crate::local_listing;
 use crate::quorum_reader::QuorumReader;
 use crate::versions::ListedVersions;
 
@@ -33,14 +34,13 @@ const SLOW_AFTER: Duration = Duration::from_millis(150);
 const PAGE_TIME: Duration = Duration::from_secs(1);
 /// Pause before a listing that too few nodes answered is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Ranges of version numbers in one replica's page. With its largest heads that stays within a peer frame.
-const PAGE_RANGES_MAX: usize = 200_000;
-/// What an edit of tags counts as among them.
-const EDIT_RANGES: usize = 1000;
 
 #[allow(clippy::large_enum_variant, reason = "each is looked at at once, and not kept")]
 enum Event {
-    Page(NodeId, Result<ScanPage, ()>),
+    /// A replica's answer: the page that was asked for, and any later runs.
+    Answer(NodeId, Result<Vec<Run>, ()>),
+    /// One of those runs, now that it is asked for.
+    Later(NodeId, Run),
     Resolved(ObjectKey, Result<Option<Record>, Error>),
 }
 
@@ -66,18 +66,7 @@ impl Lister {
                 .then(|| v1::ListLocalReply { live_from, ..Default::default() })
                 .ok_or_else(moved);
         }
-        let ScanPage { entries, tombstones, complete } = self.list_here(list)?;
-        let entries = entries.into_iter().map(|entry| v1::list_local_reply::Entry {
-            key: entry.key.as_str().to_owned(),
-            ballot: Some(entry.ballot.into()),
-            record: Some((&entry.record).into()),
-        });
-        Ok(v1::ListLocalReply {
-            entries: entries.collect(),
-            tombstones: Some((&tombstones).into()),
-            complete,
-            live_from: String::new(),
-        })
+        self.list_here(list).map(local_listing::to_wire)
     }
 
     /// One page of a listing.
@@ -179,6 +168,7 @@ impl Lister {
         let (sender, mut receiver) = mpsc::unbounded_channel();
         // When each asked node counts as slow (again).
         let mut waiting = BTreeMap::new();
+        let mut later = BTreeMap::<NodeId, LaterRuns>::new();
         let begun = Instant::now();
         let enough_at = begun + PAGE_TIME.min(deadline.saturating_duration_since(begun) / 2);
         loop {
@@ -191,6 +181,10 @@ impl Lister {
                         {
                             return Box::pin(self.try_list(view, &query.continued(after), deadline, false))
                                 .await;
+                        }
+                        if let Some(run) = later.get_mut(&node).and_then(|runs| runs.take(&from)) {
+                            drop(sender.send(Event::Later(node, run)));
+                            continue;
                         }
                         waiting.insert(node, Instant::now() + SLOW_AFTER);
                         self.ask_page(view, query, node, from, limit, sender.clone());
@@ -228,12 +222,18 @@ impl Lister {
                     .collect()
                 }
                 Ok(None) => return Ok(None),
-                Ok(Some(Event::Page(node, page))) => {
+                Ok(Some(Event::Answer(node, runs))) => {
                     waiting.remove(&node);
-                    match page {
-                        Ok(page) => merge.on_split_page(node, page.entries, page.tombstones, page.complete),
-                        Err(()) => merge.on_node_failed(node),
+                    let mut runs = runs.unwrap_or_default().into_iter();
+                    let first = runs.next();
+                    later.insert(node, LaterRuns::new(runs.collect()));
+                    match first {
+                        Some(run) => merge.on_split_page(node, run.entries, run.tombstones, run.complete),
+                        None => merge.on_node_failed(node),
                     }
+                }
+                Ok(Some(Event::Later(node, run))) => {
+                    merge.on_split_page(node, run.entries, run.tombstones, run.complete)
                 }
                 Ok(Some(Event::Resolved(_, Err(error)))) if error.code.retryable() => return Ok(None),
                 Ok(Some(Event::Resolved(key, record))) => merge.on_resolved(&key, record?),
@@ -296,6 +296,13 @@ impl Lister {
             with_versions: query.keys() != Keys::Live,
             split: true,
             skip_deleted: false,
+            // An object does not prove that its folder has deleted keys.
+            delimiter: query
+                .delimiter()
+                .filter(|_| query.keys() != Keys::Deleted)
+                .unwrap_or_default()
+                .to_owned(),
+            folders: u32::try_from(query.limit() + 1).unwrap_or(u32::MAX),
         };
         if node == self.cluster.me {
             let this = self.clone();
@@ -303,12 +310,12 @@ impl Lister {
                 let page =
                     this.list_here(&list).map_err(|error| tracing::warn!(%error, "cannot list local keys"));
                 // The receiver lives as long as the listing.
-                drop(sender.send(Event::Page(node, page)));
+                drop(sender.send(Event::Answer(node, page)));
             });
             return;
         }
         let Some(link) = self.cluster.peers.links.get(node) else {
-            drop(sender.send(Event::Page(node, Err(()))));
+            drop(sender.send(Event::Answer(node, Err(()))));
             return;
         };
         let this = self.clone();
@@ -318,10 +325,10 @@ impl Lister {
                 this.cluster.exchange_layouts(node);
             }
             let page = match reply {
-                Ok(Reply::ListLocal(page)) => entries(page).map_err(|_| ()),
+                Ok(Reply::ListLocal(page)) => local_listing::from_wire(page).map_err(|_| ()),
                 _ => Err(()),
             };
-            drop(sender.send(Event::Page(node, page)));
+            drop(sender.send(Event::Answer(node, page)));
         });
     }
 
@@ -353,30 +360,14 @@ impl Lister {
     }
 
     /// What this node's replicas hold.
-    fn list_here(&self, list: &v1::ListLocal) -> Result<ScanPage, Error> {
+    fn list_here(&self, list: &v1::ListLocal) -> Result<Vec<Run>, Error> {
         if !self.is_placed(list.placement_id) {
             return Err(moved());
         }
-        let bucket = BucketName::new(&list.bucket)?;
-        let limit = usize::try_from(list.limit).unwrap_or(usize::MAX);
-        let scan = if list.split && !list.with_versions { Store::scan_split } else { Store::scan };
-        let mut page = scan(&self.store, &bucket, &list.prefix, ScanStart::From(&list.from), limit)?;
-        let mut ranges = 0;
-        let too_large = page.entries.iter_mut().position(|Entry { record, .. }| {
-            record.versions.take_if(|_| !list.with_versions);
-            ranges += record
-                .versions
-                .as_ref()
-                .map_or(0, |it| it.kept.ranges() + it.edit.as_ref().map_or(0, |_| EDIT_RANGES));
-            ranges > PAGE_RANGES_MAX
-        });
-        if let Some(end) = too_large {
-            page.entries.truncate(end);
-            page.complete = false;
-        }
+        let runs = local_listing::read(&self.store, list)?;
         // What has moved away meanwhile may be gone already.
         match self.is_placed(list.placement_id) {
-            true => Ok(page),
+            true => Ok(runs),
             false => Err(moved()),
         }
     }
@@ -384,19 +375,4 @@ impl Lister {
 
 fn moved() -> Error {
     Error::new(Code::Unavailable, "the layout has changed: list again")
-}
-
-fn entries(page: v1::ListLocalReply) -> Result<ScanPage, Invalid> {
-    let entries = page.entries.into_iter().map(|entry| {
-        Ok(Entry {
-            key: ObjectKey::new(&entry.key)?,
-            ballot: entry.ballot.ok_or(Invalid::new("an entry without a ballot"))?.try_into()?,
-            record: entry.record.ok_or(Invalid::new("an entry without a record"))?.try_into()?,
-        })
-    });
-    Ok(ScanPage {
-        entries: entries.collect::<Result<_, Invalid>>()?,
-        tombstones: page.tombstones.unwrap_or_default().try_into()?,
-        complete: page.complete,
-    })
 }
