@@ -57,6 +57,8 @@ pub(crate) struct NodePlace {
     /// Whether the next process is of the next version.
     pub(crate) next_version: Arc<AtomicBool>,
     pub(crate) tap: Arc<Tap>,
+    /// Set if it shares one with other nodes, as the disks of a machine do. Each still fails by itself.
+    pub(crate) front_end: Option<node::host::FrontEnd>,
     /// Of the latest process.
     pub(crate) apis: Arc<Mutex<(Weak<ObjectApi>, Weak<AdminApi>)>>,
 }
@@ -209,7 +211,8 @@ impl NodePlace {
         let registry = SimRegistry::new(Arc::new(self.net.clone()), format!("registry:{}", registry::PORT));
         let registry: Arc<dyn RegistryStore> =
             if next { Arc::new(NextRegistry(registry)) } else { Arc::new(registry) };
-        let host = Host::new(&self.settings, env.blocking);
+        let host = Host::new(&self.settings, env.blocking)
+            .with_front_end(self.front_end.clone().unwrap_or_default());
         self.end.lock().secrets = host.secrets.clone();
         let capacity = self.settings.capacity.expect("a simulated disk has no size to detect");
         let served = serve_on(host, env, registry, &self.settings, capacity, stop).await;

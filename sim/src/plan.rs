@@ -166,6 +166,9 @@ pub struct Plan {
     /// Whether a new disk waits for any repair that the other disks do faster, however short it is.
     #[serde(default)]
     pub spreads_repair: bool,
+    /// Whether pairs of nodes share a front end, as the disks of one machine do.
+    #[serde(default)]
+    pub pairs_nodes: bool,
     /// How long nodes' disks take, until they are healed.
     #[serde(default)]
     pub disk_latency: Option<Latency>,
@@ -539,6 +542,7 @@ impl Plan {
             processes_max: self.processes_max(),
             disk_latency: self.disk_latency,
             copy_rate: None,
+            disks: if self.pairs_nodes { 2 } else { 1 },
             direct_repair_max: Duration::from_secs(if self.spreads_repair { 0 } else { 3600 }),
             encrypted: self.encrypted.filter(|_| self.released.is_none()),
             security: Security {

@@ -4,8 +4,8 @@
 pub const POLL_MS_MIN: u64 = 25;
 /// The interval of an idle replica, and so the longest delay that a lost wake-up causes.
 pub const POLL_MS_MAX: u64 = 1000;
-/// In a larger cluster the shortest interval grows, so that a node never sends more than 400 polls a second.
-const NODES_AT_FULL_RATE: u64 = 10;
+/// In a larger cluster the shortest interval grows, so that a machine never sends more than 400 polls a second.
+const MACHINES_AT_FULL_RATE: u64 = 10;
 /// After a poll that failed. Nothing is sent to a peer that is suspected.
 const RETRY_MS: u64 = 200;
 /// A replica whose answer is this late does not count towards a quorum.
@@ -32,9 +32,9 @@ enum State {
 }
 
 impl Pace {
-    /// When the next poll is due in a cluster of this size. `None`: one is in flight.
-    pub fn due_ms(&self, nodes: usize) -> Option<u64> {
-        let busy_ms = (POLL_MS_MIN * nodes as u64 / NODES_AT_FULL_RATE).clamp(POLL_MS_MIN, POLL_MS_MAX);
+    /// When the next poll is due in a cluster of this many machines. `None`: one is in flight.
+    pub fn due_ms(&self, machines: usize) -> Option<u64> {
+        let busy_ms = (POLL_MS_MIN * machines as u64 / MACHINES_AT_FULL_RATE).clamp(POLL_MS_MIN, POLL_MS_MAX);
         let interval_ms = match self.state {
             State::Asked => return None,
             State::New => 0,

@@ -13,10 +13,11 @@ use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_env::Env;
 use node_env::pulse::Pulse;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use crate::peer::link::PROBE_EVERY;
-use crate::peer::{Identity, LinkSignals, Links, Opened};
+use crate::peer::{Identity, LinkError, LinkSignals, Links, Opened, PeerHandler, Relay, Siblings};
 
 /// A node that is not suspected and was heard within this time counts as reachable; others are asked first.
 const REACHABLE_WITHIN: Duration = Duration::from_secs(1);
@@ -34,6 +35,7 @@ pub struct Peers {
     /// Fired by the links.
     pub signals: LinkSignals,
     me: NodeId,
+    relay: Arc<Relay>,
     /// Spreads reads over the replicas.
     turn: AtomicUsize,
     leaving: AtomicBool,
@@ -48,6 +50,7 @@ impl Peers {
             links: links(Opened::AtOnce),
             byte_links: links(Opened::WhenNeeded),
             me: identity.node,
+            relay: Arc::default(),
             identity,
             signals,
             turn: AtomicUsize::new(0),
@@ -59,6 +62,63 @@ impl Peers {
     pub fn set_addresses(&self, addresses: &BTreeMap<NodeId, String>) {
         self.links.set(addresses);
         self.byte_links.set(addresses);
+    }
+
+    /// Makes this node one of a process's several. It answers its siblings' requests while the returned future runs.
+    pub fn join(
+        &self,
+        siblings: &Arc<Siblings>,
+        handler: Arc<dyn PeerHandler>,
+    ) -> impl Future<Output = ()> + use<> {
+        let serving = siblings.join(&self.identity, handler);
+        self.relay.siblings.get_or_init(|| siblings.clone());
+        serving
+    }
+
+    /// The nodes of this process, if it has several.
+    pub fn siblings(&self) -> Option<&Arc<Siblings>> {
+        self.relay.siblings.get()
+    }
+
+    /// The process of a node that is known to share one with others.
+    pub fn machine_of(&self, node: NodeId) -> Option<u64> {
+        let machine = if node == self.me { self.siblings()?.id() } else { self.links.get(node)?.machine() };
+        (machine != 0).then_some(machine)
+    }
+
+    /// How many processes these nodes are in, at most.
+    pub fn machines_among(&self, nodes: impl IntoIterator<Item = NodeId>) -> usize {
+        BTreeSet::from_iter(nodes.into_iter().map(|node| self.machine_of(node).ok_or(node))).len()
+    }
+
+    /// Sends a request that changes nothing, together with those for the other disks of the peer's machine. Only within a runtime.
+    pub fn send_by_machine(
+        &self,
+        peer: NodeId,
+        request: Ask,
+        callback: impl FnOnce(Result<Reply, LinkError>) + Send + 'static,
+    ) {
+        match self.links.get(peer) {
+            Some(link) => self.relay.send(link, request, Box::new(callback)),
+            None => callback(Err(LinkError)),
+        }
+    }
+
+    /// As [`Self::send_by_machine`], and waits for the reply.
+    pub async fn ask_by_machine(&self, peer: NodeId, request: Ask) -> Result<Reply, LinkError> {
+        let (sender, receiver) = oneshot::channel();
+        self.send_by_machine(peer, request, move |reply| drop(sender.send(reply)));
+        receiver.await.unwrap_or(Err(LinkError))
+    }
+
+    /// Wakes a peer's poller. A sibling's takes no packet.
+    pub fn wake_poller(&self, peer: NodeId) {
+        let Some(link) = self.links.get(peer) else { return };
+        let wake = Ask::WakePoller(v1::WakePoller { node: self.me.to_bytes().to_vec().into() });
+        match self.relay.own(link.machine()) {
+            Some(siblings) => siblings.deliver(peer, link.life(), wake, Box::new(drop)),
+            None => link.send(wake, drop),
+        }
     }
 
     /// Tells the peers that this node is stopping.

@@ -79,8 +79,7 @@ impl PeerReports {
 
     /// Asks one peer, unless it is suspected.
     pub async fn ask_peer_report(&self, node: NodeId, asked: v1::Report) -> Option<v1::ReportReply> {
-        let link = self.cluster.peers.links.get(node).filter(|link| !link.is_suspected())?;
-        match timeout(ANSWER_WITHIN, link.ask(Ask::Report(asked))).await {
+        match timeout(ANSWER_WITHIN, self.cluster.peers.ask_by_machine(node, Ask::Report(asked))).await {
             Ok(Ok(Reply::Report(reply))) => Some(reply),
             _ => None,
         }

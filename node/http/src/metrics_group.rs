@@ -27,10 +27,16 @@ impl MetricsGroup {
     /// OpenMetrics wants each family once, with all its samples together.
     pub(crate) fn encode(&self, status: &v1::StatusResponse, buckets: &[BucketUsage]) -> String {
         let (members, mut families) = (self.0.lock().clone(), BTreeMap::<String, String>::new());
-        for (node, metrics) in members {
-            metrics.set_buckets(buckets.to_vec());
+        for (at, (node, metrics)) in members.into_iter().enumerate() {
+            if at == 0 {
+                metrics.set_buckets(buckets.to_vec());
+            }
             let text = format!("\n{}", metrics.encode_own(status, &node));
             for family in text.trim_end_matches("# EOF\n").split("\n# HELP ").skip(1) {
+                // They are the whole cluster's, and one copy for each disk would be most of the text.
+                if at > 0 && family.starts_with("holdfast_bucket_") {
+                    continue;
+                }
                 let (help, rest) = family.split_once('\n').unwrap_or_default();
                 let (head, samples): (Vec<_>, Vec<_>) = rest.lines().partition(|line| line.starts_with('#'));
                 families.entry(format!("# HELP {help}\n{}\n", head.join("\n"))).or_default().extend(

@@ -66,6 +66,7 @@ impl AdminApi {
                 objects.backend.clone(),
                 objects.settings.clone(),
                 objects.permits.clone(),
+                objects.caches.bucket_totals.clone(),
             )),
             uploads: UnfinishedUploads::new(objects.backend.clone()),
             expirer: objects.expirer(),

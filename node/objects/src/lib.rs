@@ -72,7 +72,7 @@ pub use node_storage::{LargeBody, Proved};
 pub use object_api::ObjectApi;
 pub use opened::Opened;
 pub use page_bytes::shorten_page;
-pub use resources::Resources;
+pub use resources::{Caches, Resources};
 pub use sharing::Shares;
 pub use stream_writer::{NewBody, StreamedPut, Trailer};
 pub use usage::bucket_totals::BucketUsage;

@@ -69,6 +69,7 @@ pub struct ObjectApi {
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) images: Arc<Images>,
     blocking: Blocking,
+    pub(crate) caches: crate::Caches,
     sharing: Sharing,
     hooks: Option<Arc<Hooks>>,
     open_uploads: Arc<OpenUploads>,
@@ -81,14 +82,18 @@ impl ObjectApi {
     pub fn over(
         backend: Arc<dyn Backend>,
         access: Option<&AccessOptions>,
-        Resources { budgets, limiter, images, blocking }: Resources,
+        Resources { budgets, limiter, images, blocking, caches }: Resources,
     ) -> Self {
         let (data_key, is_enforced) =
             access.map(|it| (it.data_key.clone(), it.is_enforced)).unwrap_or_default();
-        let settings = Arc::new(SettingsStore::new(backend.clone(), data_key, is_enforced));
+        let settings = Arc::new(
+            SettingsStore::new(backend.clone(), data_key, is_enforced).sharing(caches.settings.clone()),
+        );
         let authorizer = Arc::new(Authorizer::new(&backend, settings.clone(), access));
-        let permits =
-            Arc::new(Permits { authorizer: authorizer.clone(), quotas: Quotas::new(backend.clone()) });
+        let permits = Arc::new(Permits {
+            authorizer: authorizer.clone(),
+            quotas: Quotas::new(backend.clone(), caches.meters.clone()),
+        });
         let limits = access.map(|access| access.limits).unwrap_or_default();
         let open_uploads = Arc::new(OpenUploads::new(backend.clone(), limits.uploads));
         let streams = Arc::new(StreamWriter::new(backend.clone()));
@@ -102,6 +107,7 @@ impl ObjectApi {
                 open_uploads.clone(),
             ),
             streams,
+            caches,
             images,
             blocking,
             sharing: Sharing::new(permits.clone(), limiter.clone()),

@@ -89,13 +89,15 @@ pub struct Replication {
 }
 
 impl Replication {
-    /// `upload_expiry`: how long an abandoned upload is kept. Errors if the uploads folder cannot be made.
+    /// `upload_expiry`: how long an abandoned upload is kept. `changes` may be shared with the process's other nodes.
+    /// Errors if the uploads folder cannot be made.
     pub fn start(
         env: &Env,
         cluster: &Arc<Cluster>,
         store: &Store,
         upload_expiry: Duration,
         rates: CopyRates,
+        changes: Arc<ChangeFeed>,
     ) -> io::Result<Self> {
         let (cluster, store, audit) = (|| cluster.clone(), || store.clone(), || Audit(env.witness.clone()));
         let repairs = Arc::new(Semaphore::new(REPAIRS_MAX));
@@ -113,7 +115,6 @@ impl Replication {
             hints: Arc::new(changes::hints::Hints::new(cluster())),
             backlog: backlog.clone(),
         });
-        let changes = Arc::<ChangeFeed>::default();
         let proposer = Arc::new(Proposer::new(cluster(), store(), acceptor.clone(), audit()));
         let copies = Arc::new(CopyReader { cluster: cluster(), store: store() });
         let router = Arc::new(Router {

@@ -264,7 +264,7 @@ impl Lister {
                 let this = self.clone();
                 return Some(self.store.ask_aside(move |_| this.on_list(&list)).await.ok()?.ok()?.live_from);
             }
-            match self.cluster.peers.links.get(node)?.ask(Ask::ListLocal(list)).await {
+            match self.cluster.peers.ask_by_machine(node, Ask::ListLocal(list)).await {
                 Ok(Reply::ListLocal(reply)) => Some(reply.live_from),
                 _ => None,
             }
@@ -314,12 +314,8 @@ impl Lister {
             });
             return;
         }
-        let Some(link) = self.cluster.peers.links.get(node) else {
-            drop(sender.send(Event::Answer(node, Err(()))));
-            return;
-        };
         let this = self.clone();
-        link.send(Ask::ListLocal(list), move |reply| {
+        self.cluster.peers.send_by_machine(node, Ask::ListLocal(list), move |reply| {
             if matches!(reply, Ok(Reply::ConfigUnknown(_))) {
                 // The registry may be slow to tell one of the two, or may not tell it at all.
                 this.cluster.exchange_layouts(node);

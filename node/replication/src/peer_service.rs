@@ -105,7 +105,7 @@ impl PeerService {
                 self.blobs.answer(request, reply);
             }
             // The transport and the maintenance workers answer these before they come here.
-            Ask::Ping(_) | Ask::Leaving(_) | Ask::Census(_) | Ask::Report(_) => {
+            Ask::Ping(_) | Ask::Leaving(_) | Ask::Census(_) | Ask::Report(_) | Ask::Relay(_) => {
                 reply(self.pong());
             }
         }

@@ -33,7 +33,7 @@ pub struct UsageReader {
 }
 
 impl UsageReader {
-    /// The usage of a prefix, with every write that was acknowledged before the call, and the number of nodes that take
+    /// The usage of a prefix, with every write that was acknowledged before the call, and the number of processes that take
     /// writes. Errors with `Unavailable` if the replicas are still counting at the deadline, or too few answer.
     pub async fn total(
         &self,
@@ -48,7 +48,7 @@ impl UsageReader {
             let ask = Ask::CountUsage(v1::CountUsage { bucket, prefix, placement_id });
             let (total, is_counting) = self.gather(&view, &ask, deadline).await;
             if total.unconfirmed == 0 || total.is_usable() && !is_counting {
-                return Ok((total, view.known_nodes().len()));
+                return Ok((total, self.cluster.peers.machines_among(view.known_nodes())));
             }
             if Instant::now() + pause >= deadline {
                 let why = match is_counting {
@@ -141,8 +141,7 @@ impl UsageReader {
             if node == me {
                 return (node, Some(self.answer(ask).await));
             }
-            let Some(link) = links.get(node) else { return (node, None) };
-            (node, link.ask(ask.clone()).await.ok())
+            (node, self.cluster.peers.ask_by_machine(node, ask.clone()).await.ok())
         };
         view.layout
             .nodes

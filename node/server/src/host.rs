@@ -3,9 +3,11 @@
 use std::sync::{Arc, OnceLock};
 
 use holdfast_proto::v1;
+use node_cluster::peer::Siblings;
 use node_encryption::OperatorKeys;
 use node_env::{Blocking, Workers};
-use node_objects::Resources;
+use node_objects::{Caches, Resources};
+use node_replication::ChangeFeed;
 use node_tls::Certificates;
 use tokio::sync::watch;
 
@@ -36,12 +38,31 @@ pub struct Host {
     pub(crate) resources: Resources,
     pub(crate) metrics: Option<MetricsGroup>,
     pub(crate) connections_max: usize,
+    pub(crate) front_end: FrontEnd,
+}
+
+/// What a machine asks the cluster once for all its disks. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct FrontEnd {
+    /// `None`: the process has one node.
+    pub(crate) siblings: Option<Arc<Siblings>>,
+    pub(crate) changes: Arc<ChangeFeed>,
+    caches: Caches,
+}
+
+impl FrontEnd {
+    /// For a process with several nodes.
+    pub fn shared() -> Self {
+        Self { siblings: Some(Arc::default()), ..Self::default() }
+    }
 }
 
 impl Host {
     /// For nodes with these settings.
     pub fn new(Settings { machine, security, images, .. }: &Settings, blocking: Blocking) -> Self {
-        Self {
+        let front_end = if machine.disks.len() > 1 { FrontEnd::shared() } else { FrontEnd::default() };
+        let host = Self {
+            front_end: FrontEnd::default(),
             status: watch::Sender::default(),
             certificates: None,
             secrets: watch::Sender::new(security.secrets.clone()),
@@ -58,7 +79,14 @@ impl Host {
             ),
             metrics: (machine.disks.len() > 1).then(MetricsGroup::default),
             connections_max: machine.memory.scale(CONNECTIONS_MIN, CONNECTIONS_MAX),
-        }
+        };
+        host.with_front_end(front_end)
+    }
+
+    /// The same host with another front end. The simulator shares one between nodes that it stops separately.
+    #[must_use]
+    pub fn with_front_end(self, front_end: FrontEnd) -> Self {
+        Self { resources: self.resources.with_caches(front_end.caches.clone()), front_end, ..self }
     }
 
     /// Sets or clears the doctor's finding from one source. A new one is logged too.

@@ -225,8 +225,11 @@ async fn serve_once(
     let export =
         |otlp| Exporter::new(otlp, secured.outbound.clone(), env.ambient.clone(), (&settings.cluster, me));
     let (tracer, mut exporter) = settings.telemetry.otlp.as_ref().map(export).unzip();
-    let options =
-        EngineOptions { waits_for_zones: settings.machine.waits_for_zones, repair: settings.repair };
+    let options = EngineOptions {
+        waits_for_zones: settings.machine.waits_for_zones,
+        repair: settings.repair,
+        changes: host.front_end.changes.clone(),
+    };
     let engine =
         Engine::start_behind(parts, claim.gate.clone(), tracer, options).map_err(ServeError::Layout)?;
 
@@ -380,6 +383,9 @@ impl Running {
     ) -> Self {
         let mut workers = Workers::on(engine.roster());
         let (stop_clients, stop_peers) = (CancellationToken::new(), CancellationToken::new());
+        if let Some(siblings) = &host.front_end.siblings {
+            workers.spawn(engine.join(siblings));
+        }
         let metrics = Metrics::new();
         metrics.register_store(store.clone());
         let info = Info::new([("id", store.node_id().to_string())]);

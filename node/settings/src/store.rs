@@ -1,6 +1,7 @@
 //! Keeps the settings as one ordinary register, so they get compare-and-swap, repair and rebalancing, and need no etcd.
 //!
-//! Each node caches them, and refreshes on demand: an idle node reads nothing.
+//! Each node caches them, and refreshes on demand: an idle node reads nothing. The nodes of a process adopt each other's reads, but
+//! never wait for them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,13 +53,20 @@ pub struct SettingsStore {
     /// Of the cached snapshot.
     version: watch::Sender<Option<Version>>,
     batches: Batches,
+    shared: SharedSettings,
 }
+
+/// The latest read of any node of a process. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct SharedSettings(Arc<RwLock<Option<Cached>>>);
 
 #[derive(Clone)]
 struct Cached {
     snapshot: Arc<Snapshot>,
     /// When the read that confirmed the snapshot began.
     read_at: Option<Instant>,
+    /// When that read ended. A read that begins later cannot find older settings.
+    confirmed_at: Option<Instant>,
     /// When the refresh in flight began.
     refreshing: Option<Instant>,
     /// When the latest refresh failed, if it did.
@@ -83,13 +91,21 @@ impl SettingsStore {
             cached: watch::Sender::new(Cached {
                 snapshot,
                 read_at: None,
+                confirmed_at: None,
                 refreshing: None,
                 failed_at: None,
                 fault: None,
             }),
             version: watch::Sender::default(),
             batches: Batches::default(),
+            shared: SharedSettings::default(),
         }
+    }
+
+    /// The same store, sharing its reads with the other nodes of its process.
+    #[must_use]
+    pub fn sharing(self, shared: SharedSettings) -> Self {
+        Self { shared, ..self }
     }
 
     /// The node's present data keys.
@@ -128,6 +144,7 @@ impl SettingsStore {
 
     /// The settings to check a request against. Errors with `Unavailable` if access is enforced and they are too old.
     pub async fn current(self: &Arc<Self>) -> Result<Arc<Snapshot>, Error> {
+        self.adopt_shared();
         let cached = self.cached.borrow().clone();
         if is_within(cached.read_at, REFRESH_AFTER) {
             return Ok(cached.snapshot);
@@ -164,6 +181,7 @@ impl SettingsStore {
     /// Errors with `Unavailable` unless the cache has every change that was answered before this call. A write destroys what it
     /// replaces unless the settings say otherwise, so it never goes by an older copy.
     pub async fn for_write(self: &Arc<Self>, deadline: Instant) -> Result<(), Error> {
+        self.adopt_shared();
         // Boxed, or every write would carry its state.
         if self.is_fresh() { Ok(()) } else { Box::pin(self.refresh_for_write(deadline)).await }
     }
@@ -214,6 +232,32 @@ impl SettingsStore {
         self.cached.borrow().clone()
     }
 
+    /// Takes a sibling's read if the own one is due for a refresh, and the sibling's began after it.
+    fn adopt_shared(&self) {
+        if is_within(self.cached.borrow().read_at, REFRESH_AFTER) {
+            return;
+        }
+        let is_fit =
+            |read: &Cached| is_within(read.read_at, FRESH_FOR) && read.snapshot.data_key == self.data_key();
+        let Some(read) = self.shared.0.read().clone().filter(is_fit) else { return };
+        self.cached.send_if_modified(|cached| {
+            let is_later = cached.refreshing.is_none()
+                && cached.confirmed_at.is_some()
+                && cached.confirmed_at < read.read_at;
+            if is_later {
+                sometimes!("a node adopts the settings that a sibling has read");
+                self.install(cached, read);
+            }
+            is_later
+        });
+    }
+
+    fn install(&self, cached: &mut Cached, read: Cached) {
+        let version = read.snapshot.version;
+        self.version.send_if_modified(|known| std::mem::replace(known, version) != version);
+        *cached = read;
+    }
+
     fn refresh_soon(self: &Arc<Self>) {
         let began = Instant::now();
         let is_started = self.cached.send_if_modified(|cached| {
@@ -231,16 +275,16 @@ impl SettingsStore {
             let read = this.read(began + READ_TIMEOUT).await;
             this.cached.send_modify(|cached| match read {
                 Ok(snapshot) => {
-                    this.version.send_if_modified(|known| {
-                        std::mem::replace(known, snapshot.version) != snapshot.version
-                    });
-                    *cached = Cached {
+                    let read = Cached {
                         snapshot,
                         read_at: Some(began),
+                        confirmed_at: Some(Instant::now()),
                         refreshing: None,
                         failed_at: None,
                         fault: None,
-                    }
+                    };
+                    *this.shared.0.write() = Some(read.clone());
+                    this.install(cached, read);
                 }
                 Err(error) => {
                     sometimes!("the cached access settings cannot be refreshed");

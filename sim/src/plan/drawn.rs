@@ -58,6 +58,7 @@ impl Plan {
             out_after_ms: PATIENT_MS,
             wave: random.fork("wave").pick(&[ALL_AT_ONCE, ALL_AT_ONCE, 384, WAVE_DEFAULT]),
             spreads_repair: random.fork("spread").pick(&[false, true]),
+            pairs_nodes: random.fork("pairs").one_in(3),
             disk_latency: random.fork("disk latency").pick(&[
                 None,
                 Some(Latency::ORDINARY),

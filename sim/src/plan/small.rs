@@ -100,6 +100,7 @@ impl Plan {
             out_after_ms: PATIENT_MS,
             wave: ALL_AT_ONCE,
             spreads_repair: false,
+            pairs_nodes: false,
             disk_latency: random.pick(&[None, Some(Latency::ORDINARY)]),
             last_act: None,
             without: [Phase::LastAct].into(),

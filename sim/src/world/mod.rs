@@ -117,6 +117,8 @@ pub struct WorldOptions {
     pub disk_latency: Option<Latency>,
     /// Bytes a second that a node copies at most of what moves to it; `None`: no limit.
     pub copy_rate: Option<u64>,
+    /// So many consecutive nodes share a front end.
+    pub disks: usize,
     /// The setting `direct-repair-s`.
     pub direct_repair_max: Duration,
     /// The nodes' security settings, such as [`crate::cluster_node::secured`].
@@ -152,6 +154,7 @@ impl Default for WorldOptions {
             processes_max: 48,
             disk_latency: None,
             copy_rate: None,
+            disks: 1,
             direct_repair_max: Duration::from_secs(3600),
             security: node::config::Security::default(),
             encrypted: None,

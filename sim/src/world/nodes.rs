@@ -44,7 +44,12 @@ impl World {
         settings.security.encryption = (options.encrypted == Some(self.nodes.len() % 3)).then(disk_keys);
         // So that it meets whatever else goes wrong.
         settings.scrub_every = SCRUBS_EVERY * options.upload_expiry;
+        let sibling = self.nodes.get(&format!("n{}", self.nodes.len() / options.disks * options.disks));
+        let shared = sibling
+            .filter(|first| first.settings.cluster == cluster)
+            .and_then(|first| first.front_end.clone());
         let place = NodePlace {
+            front_end: (options.disks > 1).then(|| shared.unwrap_or_else(node::host::FrontEnd::shared)),
             host,
             disk: SimDisk::new(&name, random.fork("disk"), self.trace.clone()),
             net: SimNet::new(self.fabric.clone(), host),
@@ -106,6 +111,7 @@ impl World {
             end,
             oracles,
             apis: Arc::default(),
+            front_end: None,
             ..self.place(node).clone()
         };
         let job = Job(Arc::default());

@@ -48,6 +48,11 @@ pub trait PeerHandler: Send + Sync + 'static {
         0
     }
 
+    /// See [`super::PeerLink::machine`]. A handler with a number answers relays.
+    fn machine(&self) -> u64 {
+        0
+    }
+
     /// Continues the traces that requests are part of.
     fn tracer(&self) -> Option<&Tracer> {
         None
@@ -223,7 +228,8 @@ impl Exchange {
             }
         });
         let (standing, unix_ms) = (Some(self.me.gate.standing()), self.handler.unix_ms());
-        let pong = Reply::Pong(v1::Pong { standing, unix_ms, ..self.me.pong() });
+        let pong =
+            Reply::Pong(v1::Pong { standing, unix_ms, machine: self.handler.machine(), ..self.me.pong() });
         let refusal = |code: &str, message: String| {
             let detail = v1::ErrorDetail {
                 code: code.to_owned(),

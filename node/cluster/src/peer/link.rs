@@ -59,7 +59,7 @@ const SILENCE: u64 = 0;
 #[error("the peer did not answer")]
 pub struct LinkError;
 
-type Callback = Box<dyn FnOnce(Result<Reply, LinkError>) + Send>;
+pub(crate) type Callback = Box<dyn FnOnce(Result<Reply, LinkError>) + Send>;
 
 /// What a leader asks under one number, of a question or a proposal: no number is used twice in a partition.
 pub type Step = (Partition, Ballot);
@@ -122,6 +122,8 @@ struct State {
     leaving_until: Option<Instant>,
     /// The peer's, by its greeting; 0: none yet, or it does not say.
     life: u64,
+    /// See [`PeerLink::machine`].
+    machine: u64,
     /// Its wall clock by its last pong, and when that came.
     clock: Option<(u64, Instant)>,
     line: Line,
@@ -194,6 +196,7 @@ impl PeerLink {
             last_heard: None,
             leaving_until: None,
             life: 0,
+            machine: 0,
             clock: None,
             line: Line::default(),
         });
@@ -225,6 +228,11 @@ impl PeerLink {
     /// Its process's number, by its last greeting; 0: none yet.
     pub fn life(&self) -> u64 {
         self.shared.state.lock().life
+    }
+
+    /// The number that the nodes of its process share, by its last greeting. 0: it is the only one, or does not say.
+    pub fn machine(&self) -> u64 {
+        self.shared.state.lock().machine
     }
 
     /// Its wall clock now, from its last pong. The time that the pong took to come is missing.
@@ -372,6 +380,7 @@ impl Shared {
             let mut state = self.state.lock();
             state.outbox = Some(outbox);
             state.life = pong.life;
+            state.machine = pong.machine;
             state.on_pong(pong, now);
             state.line = Line { moved, ..Line::default() };
             state.owing_since = now;

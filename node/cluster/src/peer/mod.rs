@@ -4,6 +4,7 @@
 //! * `dial`: opens its connections. `gate`: judges the greetings.
 //! * `links`: those to all peers.
 //! * `exchange`: the answering end.
+//! * `relay`: sends the requests for one machine's disks as one. `siblings`: answers them.
 //! * `port`: the listener.
 //! * `outbox`: the queue that turns messages into frames, and writes them.
 //! * `frames`: the frames that arrive.
@@ -18,6 +19,8 @@ pub mod link;
 mod links;
 mod outbox;
 mod port;
+mod relay;
+mod siblings;
 
 pub use dial::running_at;
 pub use exchange::PeerHandler;
@@ -26,6 +29,8 @@ pub use gate::{ACCEPT_STALE_FILE, Holder};
 pub use link::{LinkError, LinkSignals, PeerLink};
 pub use links::{Links, Opened};
 pub use port::serve_peers;
+pub(crate) use relay::Relay;
+pub use siblings::Siblings;
 
 use std::sync::Arc;
 

@@ -18,7 +18,8 @@ use crate::permits::Permits;
 
 /// Each is a set of time series. Created buckets come first.
 const BUCKETS_MAX: usize = 1000;
-const BUCKETS_AT_ONCE: usize = 8;
+/// Their requests travel together, as one for each machine.
+const BUCKETS_AT_ONCE: usize = 64;
 /// A scrape waits this long for the round that it starts, and else shows the one before.
 const WAIT_MAX: Duration = Duration::from_millis(250);
 const ROUND_EVERY_MIN: Duration = Duration::from_secs(1);
@@ -42,11 +43,12 @@ pub(crate) struct BucketTotals {
     backend: Arc<dyn Backend>,
     settings: Arc<SettingsStore>,
     permits: Arc<Permits>,
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
 }
 
+/// Shared by the nodes of a process.
 #[derive(Default)]
-struct State {
+pub(crate) struct State {
     latest: Vec<BucketUsage>,
     /// The next round begins no sooner.
     next_at: Option<Instant>,
@@ -58,8 +60,9 @@ impl BucketTotals {
         backend: Arc<dyn Backend>,
         settings: Arc<SettingsStore>,
         permits: Arc<Permits>,
+        state: Arc<Mutex<State>>,
     ) -> Self {
-        Self { backend, settings, permits, state: Mutex::default() }
+        Self { backend, settings, permits, state }
     }
 
     /// Without the buckets whose usage is not known now. Empty below feature level 3.

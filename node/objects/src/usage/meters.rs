@@ -30,12 +30,23 @@ const REST_FACTOR: u32 = 20;
 /// One attempt to read the counters, and the pause after one that failed.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// A refresh that has not ended by then belongs to a node that hangs, and a sibling begins another.
+const ABANDONED_AFTER: Duration = Duration::from_millis(1500);
 const PREFIXES_MAX: usize = 10_000;
 
-/// The meters of one node.
+/// One node's access to the meters of its process.
 pub(crate) struct Meters {
     backend: Arc<dyn Backend>,
-    cells: Cache<Scope, Cell>,
+    cells: Arc<Cells>,
+}
+
+/// The meters of a process.
+pub(crate) struct Cells(Cache<Scope, Cell>);
+
+impl Default for Cells {
+    fn default() -> Self {
+        Self(new_cache(PREFIXES_MAX))
+    }
 }
 
 /// What one meter counts.
@@ -64,6 +75,35 @@ pub(crate) struct State {
     ended: u64,
     /// Why the latest one failed.
     error: Option<Error>,
+    /// When the running one is given up. A listing is not, since it can take any time.
+    abandoned_at: Option<Instant>,
+}
+
+impl State {
+    /// Ends a refresh that its node will not end, if it is the running one. Returns whether it was.
+    fn abandon(&mut self, refresh: u64) -> bool {
+        let is_running = self.ended < refresh;
+        if is_running {
+            self.ended = refresh;
+            self.error = Some(Error::new(
+                Code::Unavailable,
+                "counting the usage of this prefix was interrupted: retry",
+            ));
+        }
+        is_running
+    }
+}
+
+/// A running refresh, which is abandoned if its node stops.
+struct Refresh {
+    cell: Cell,
+    number: u64,
+}
+
+impl Drop for Refresh {
+    fn drop(&mut self) {
+        self.cell.state.send_if_modified(|state| state.abandon(self.number));
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -95,13 +135,13 @@ impl Cell {
 }
 
 impl Meters {
-    pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
-        Self { backend, cells: new_cache(PREFIXES_MAX) }
+    pub(crate) fn new(backend: Arc<dyn Backend>, cells: Arc<Cells>) -> Self {
+        Self { backend, cells }
     }
 
     pub(crate) fn cell(&self, scope: &Scope) -> Cell {
         let new = || Ok::<_, Error>(Cell { scope: Arc::new(scope.clone()), state: watch::Sender::default() });
-        self.cells.get_or_insert_with(scope, new).expect("making one does not fail")
+        self.cells.0.get_or_insert_with(scope, new).expect("making one does not fail")
     }
 
     /// The usage now, for display. A slow listing is not repeated for that.
@@ -148,7 +188,9 @@ impl Meters {
             Error::new(Code::Unavailable, "the usage of this prefix is still being counted: retry");
         loop {
             let running = self.begin_refresh(cell).min(wanted);
-            let ended = match timeout_at(deadline, changes.wait_for(|state| state.ended >= running)).await {
+            let until = cell.state.borrow().abandoned_at.map_or(deadline, |at| at.min(deadline));
+            let ended = match timeout_at(until, changes.wait_for(|state| state.ended >= running)).await {
+                Err(_) if until < deadline => None,
                 Ok(Ok(state)) => (state.ended >= wanted).then(|| (state.begun, state.error.clone())),
                 _ => return Err(cell.state.borrow().error.clone().unwrap_or(failure)),
             };
@@ -166,24 +208,36 @@ impl Meters {
 
     /// Unless one is running. Answers the number of the running one.
     fn begin_refresh(&self, cell: &Cell) -> u64 {
-        let (mut running, mut included) = (0, None);
+        let now = Instant::now();
+        let mut running = 0;
+        let mut included = None;
         cell.state.send_if_modified(|state| {
+            let is_abandoned = state.abandoned_at.is_some_and(|at| at <= now) && state.abandon(state.begun);
             if state.begun == state.ended {
-                (state.begun, included) = (state.begun + 1, Some(state.meter.ended()));
+                state.begun += 1;
+                state.abandoned_at = self.backend.usage().map(|_| now + ABANDONED_AFTER);
+                included = Some(state.meter.ended());
             }
             running = state.begun;
-            false
+            is_abandoned
         });
         if let Some(included) = included {
-            let (backend, cell) = (self.backend.clone(), cell.clone());
+            let backend = self.backend.clone();
+            let refresh = Refresh { cell: cell.clone(), number: running };
             tasks::spawn(async move {
+                let Refresh { cell, number } = &refresh;
                 let counted = count(&*backend, &cell.scope).await;
-                cell.state.send_modify(|state| {
-                    (state.ended, state.error) = (state.begun, counted.as_ref().err().cloned());
+                cell.state.send_if_modified(|state| {
+                    if state.ended >= *number {
+                        return false;
+                    }
+                    state.ended = *number;
+                    state.error = counted.as_ref().err().cloned();
                     if let Ok((usage, nodes, counted)) = counted {
                         state.meter.on_totals(usage, included, nodes);
                         state.counted = Some(counted);
                     }
+                    true
                 });
             });
         }
@@ -191,7 +245,7 @@ impl Meters {
     }
 }
 
-/// Also answers among how many nodes the remaining quota is shared.
+/// Also answers among how many processes the remaining quota is shared.
 async fn count(backend: &dyn Backend, scope: &Scope) -> Result<(Usage, usize, Counted), Error> {
     let began = Instant::now();
     let Some(reader) = backend.usage() else {

@@ -98,8 +98,8 @@ impl From<Step> for Growth<'_> {
 }
 
 impl Quotas {
-    pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
-        Self { meters: Meters::new(backend.clone()), backend }
+    pub(crate) fn new(backend: Arc<dyn Backend>, cells: Arc<super::meters::Cells>) -> Self {
+        Self { meters: Meters::new(backend.clone(), cells), backend }
     }
 
     /// Errors unless the write fits under `prefix`.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use holdfast_core::ids::{NodeId, ObjectName};
 use holdfast_core::watch::HintLog;
 use holdfast_proto::v1;
-use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::Cluster;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -41,11 +40,8 @@ impl Hints {
         for node in sleepers {
             if node == self.cluster.me {
                 self.on_woken(node);
-            } else if let Some(link) = self.cluster.peers.links.get(node) {
-                link.send(
-                    Ask::WakePoller(v1::WakePoller { node: self.cluster.me.to_bytes().to_vec().into() }),
-                    drop,
-                );
+            } else {
+                self.cluster.peers.wake_poller(node);
             }
         }
     }
@@ -65,7 +61,8 @@ impl Hints {
             .flatten()
             .flat_map(|name| [name.bucket.as_str(), "/", name.key.as_str(), "\n"])
             .collect();
-        let sleeper = asker.filter(|_| is_continuous && names.is_empty());
+        sleepers.retain(|sleeper| !(poll.stays_awake && Some(*sleeper) == asker));
+        let sleeper = asker.filter(|_| is_continuous && names.is_empty() && !poll.stays_awake);
         sleepers.extend(sleeper);
         let next = Some(v1::PollHints { life, position, ..Default::default() });
         v1::Hints { next, is_continuous, names, layout_version, will_wake: sleeper.is_some() }

@@ -1,7 +1,8 @@
-//! Tells this node's watchers which keys may have changed. The decisions are in [`holdfast_core::watch`].
+//! Tells this process's watchers which keys may have changed. The decisions are in [`holdfast_core::watch`].
 
 pub(crate) mod hints;
 pub(crate) mod poller;
+mod turn;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -22,7 +23,9 @@ pub struct ChangeFeed {
     /// By `BUCKET/PREFIX` up to its last slash, so a hint costs one lookup for each slash in its name.
     by_folder: Mutex<HashMap<String, Inboxes>>,
     next_id: AtomicU64,
-    subscribed: Notify,
+    /// Changes with each subscription, and when a poller leaves.
+    wants_poller: watch::Sender<()>,
+    lease: Mutex<turn::Lease>,
     is_covered: watch::Sender<bool>,
 }
 
@@ -51,7 +54,7 @@ impl ChangeFeed {
         for (scope, query) in inbox.scopes.iter().enumerate() {
             self.by_folder.lock().entry(folder_of(query)).or_default().insert((id, scope), inbox.clone());
         }
-        self.subscribed.notify_one();
+        self.wants_poller.send_replace(());
         Subscription { feed: self, id, inbox }
     }
 

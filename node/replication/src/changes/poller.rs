@@ -1,4 +1,6 @@
-//! Polls the hint logs of all nodes while this one has watchers. Its cost does not depend on their number.
+//! Polls the hint logs of all nodes while this process has watchers. Its cost does not depend on their number.
+//!
+//! The disks of one machine are polled together, so the packets depend only on the number of machines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,10 +14,11 @@ use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView};
 use node_env::Workers;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::ChangeFeed;
 use super::hints::Hints;
+use super::turn::Turn;
 
 type Answer = (NodeId, Option<v1::Hints>);
 
@@ -23,15 +26,20 @@ type Answer = (NodeId, Option<v1::Hints>);
 struct Followed {
     next: v1::PollHints,
     pace: Pace,
+    /// Whether its last answer had hints, or it has woken the poller since.
+    has_news: bool,
 }
 
 struct Poller<'a> {
     feed: &'a ChangeFeed,
+    turn: Turn<'a>,
     cluster: &'a Arc<Cluster>,
     own: &'a Hints,
     answers: mpsc::UnboundedReceiver<Answer>,
     epoch: Instant,
     replicas: BTreeMap<NodeId, Followed>,
+    /// How many machines they are on.
+    machines: usize,
     coverage: Coverage,
     /// The placement, and the answering replicas, of the last verdict.
     placement_id: u64,
@@ -39,12 +47,23 @@ struct Poller<'a> {
 }
 
 pub(crate) async fn run(feed: Arc<ChangeFeed>, cluster: Arc<Cluster>, own: Arc<Hints>) {
+    let mut wanted = feed.wants_poller.subscribe();
     loop {
-        feed.subscribed.notified().await;
+        wanted.mark_unchanged();
+        if !feed.has_subscribers() {
+            drop(wanted.changed().await);
+            continue;
+        }
+        let Some(turn) = cluster.view().and_then(|_| Turn::take(&feed)) else {
+            drop(timeout(Duration::from_millis(POLL_MS_MAX / 2), wanted.changed()).await);
+            continue;
+        };
         // Holds at most one answer for each node.
         let (sender, answers) = mpsc::unbounded_channel();
         let mut poller = Poller {
             feed: &feed,
+            turn,
+            machines: 1,
             cluster: &cluster,
             own: &own,
             answers,
@@ -54,7 +73,7 @@ pub(crate) async fn run(feed: Arc<ChangeFeed>, cluster: Arc<Cluster>, own: Arc<H
             placement_id: 0,
             judged: None,
         };
-        while feed.has_subscribers() {
+        while feed.has_subscribers() && poller.turn.keep() {
             poller.poll(&sender);
             Workers::did("polled for changes");
             // The answers of one round are judged together, so that coverage begins with all replicas.
@@ -65,7 +84,7 @@ pub(crate) async fn run(feed: Arc<ChangeFeed>, cluster: Arc<Cluster>, own: Arc<H
             }
             poller.hears_before(poller.due_ms()).await;
         }
-        feed.on_verdict(Verdict::Uncovered);
+        poller.turn.on_verdict(Verdict::Uncovered);
     }
 }
 
@@ -75,14 +94,14 @@ impl Poller<'_> {
         tokio::select! {
             biased;
             Some(answer) = self.answers.recv() => self.on_answer(answer),
-            nodes = self.own.woken() => nodes.into_iter().for_each(|node| self.replicas.entry(node).or_default().pace.on_woken()),
+            nodes = self.own.woken() => nodes.into_iter().for_each(|node| self.on_woken(node)),
             () = sleep_until(self.epoch + Duration::from_millis(until_ms)) => return false,
         }
         true
     }
 
     fn due_ms(&self) -> u64 {
-        let polls = self.replicas.values().filter_map(|replica| replica.pace.due_ms(self.replicas.len()));
+        let polls = self.replicas.values().filter_map(|replica| replica.pace.due_ms(self.machines));
         polls.fold(self.now_ms() + POLL_MS_MAX, u64::min)
     }
 
@@ -94,30 +113,56 @@ impl Poller<'_> {
         let (Some(view), now_ms) = (self.cluster.view(), self.now_ms()) else { return };
         let nodes = &view.layout.nodes;
         self.replicas.retain(|node, _| nodes.contains_key(node));
+        let peers = &self.cluster.peers;
+        let mut machines = BTreeMap::<_, Vec<NodeId>>::new();
         for &node in nodes.keys() {
-            let replica = self.replicas.entry(node).or_default();
-            if replica.pace.due_ms(nodes.len()).is_none_or(|due_ms| now_ms < due_ms) {
+            self.replicas.entry(node).or_default();
+            // The retries of a disk that is down must not hurry its siblings.
+            let machine = peers.machine_of(node).filter(|_| peers.links.is_healthy(node));
+            machines.entry(machine.ok_or(node)).or_default().push(node);
+        }
+        self.machines = machines.len();
+        for disks in machines.into_values() {
+            let due_ms = |node: &NodeId| self.replicas[node].pace.due_ms(self.machines);
+            if disks.iter().filter_map(due_ms).all(|due_ms| now_ms < due_ms) {
                 continue;
             }
-            replica.pace.on_asked(now_ms);
-            let poll = v1::PollHints { node: self.cluster.me.to_bytes().to_vec().into(), ..replica.next };
-            let mut asked = Asked { node, hints: None, sender: sender.clone() };
-            if node == self.cluster.me {
-                asked.answer(self.own.answer(&poll));
-            } else if let Some(link) = self.cluster.peers.links.get(node) {
-                link.send(Ask::PollHints(poll), move |reply| {
-                    if let Ok(Reply::Hints(hints)) = reply {
-                        asked.answer(hints);
-                    }
-                });
+            // While one disk is busy, the wake-ups of the others would only add packets.
+            let stays_awake = disks.len() > 1 && disks.iter().any(|node| self.replicas[node].has_news);
+            for node in Vec::from_iter(disks.iter().filter(|node| due_ms(node).is_some())) {
+                self.ask(Asked { node: *node, hints: None, sender: sender.clone() }, stays_awake);
             }
         }
+    }
+
+    fn ask(&mut self, mut asked: Asked, stays_awake: bool) {
+        let now_ms = self.now_ms();
+        let replica = self.replicas.entry(asked.node).or_default();
+        replica.pace.on_asked(now_ms);
+        replica.has_news = false;
+        let poll =
+            v1::PollHints { node: self.cluster.me.to_bytes().to_vec().into(), stays_awake, ..replica.next };
+        if asked.node == self.cluster.me {
+            return asked.answer(self.own.answer(&poll));
+        }
+        self.cluster.peers.send_by_machine(asked.node, Ask::PollHints(poll), move |reply| {
+            if let Ok(Reply::Hints(hints)) = reply {
+                asked.answer(hints);
+            }
+        });
+    }
+
+    fn on_woken(&mut self, node: NodeId) {
+        let replica = self.replicas.entry(node).or_default();
+        replica.pace.on_woken();
+        replica.has_news = true;
     }
 
     fn on_answer(&mut self, (node, hints): Answer) {
         let (now_ms, replica) = (self.now_ms(), self.replicas.entry(node).or_default());
         let Some(hints) = hints else { return replica.pace.on_failed() };
         replica.pace.on_answer(hints.will_wake, now_ms);
+        replica.has_news |= !hints.names.is_empty();
         replica.next = hints.next.unwrap_or_default();
         if !hints.is_continuous {
             self.coverage.on_gap(node);
@@ -146,7 +191,7 @@ impl Poller<'_> {
                 Partition::all()
                     .all(|partition| view.quorum(partition).is_majority(|node| nodes.contains(&node)))
             };
-            self.feed.on_verdict(self.coverage.judge(&answering, is_quorum));
+            self.turn.on_verdict(self.coverage.judge(&answering, is_quorum));
             self.judged = Some(answering);
         }
     }

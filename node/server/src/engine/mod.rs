@@ -23,13 +23,13 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::Cluster;
-use node_cluster::peer::{Gate, Identity, PeerHandler};
+use node_cluster::peer::{Gate, Identity, PeerHandler, Siblings};
 use node_cluster::registry::Registry;
 use node_env::trace::Tracer;
-use node_env::{Ambient, Env, Roster, Workers};
+use node_env::{Ambient, Env, Roster, Workers, tasks};
 use node_maintenance::{Maintenance, MaintenanceOptions};
 use node_objects::{LargeBody, Proved};
-use node_replication::{CopyPacer, CopyRates, Replication, Write};
+use node_replication::{ChangeFeed, CopyPacer, CopyRates, Replication, Write};
 use node_storage::store::Store;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
@@ -74,11 +74,13 @@ pub struct EngineParts {
 }
 
 /// The settings that [`EngineParts`] lacks. That struct is released, and cannot gain fields.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub(crate) struct EngineOptions {
     /// The first layout waits for a zone for each replica.
     pub(crate) waits_for_zones: bool,
     pub(crate) repair: crate::config::RepairSettings,
+    /// The feed of the process's watchers.
+    pub(crate) changes: Arc<ChangeFeed>,
 }
 
 /// Carries out operations, for any caller: access is decided above it. Cheap to clone; dropping the last clone stops
@@ -132,7 +134,14 @@ impl Engine {
         let has_voted = Box::new(move |partition| votes.promised(partition) != Term::ZERO);
         let cluster = Cluster::open(env.clone(), identity, parts.registry, has_voted)?;
         let rates = CopyRates { copy_max: parts.copy_rate, repair_min: options.repair.rate };
-        let replication = Arc::new(Replication::start(&env, &cluster, &store, parts.upload_expiry, rates)?);
+        let replication = Arc::new(Replication::start(
+            &env,
+            &cluster,
+            &store,
+            parts.upload_expiry,
+            rates,
+            options.changes,
+        )?);
         let options = MaintenanceOptions {
             waits_for_zones: options.waits_for_zones,
             direct_repair_max: options.repair.direct_max,
@@ -339,6 +348,11 @@ impl Engine {
         assert!(self.cluster.describe.set(describe).is_ok(), "a node is described once");
     }
 
+    /// Makes this node one of a process's several, while the returned future runs.
+    pub(crate) fn join(&self, siblings: &Arc<Siblings>) -> impl Future<Output = ()> + use<> {
+        self.cluster.peers.join(siblings, Arc::new(self.clone()))
+    }
+
     pub(crate) fn roster(&self) -> &Roster {
         &self.cluster.roster
     }
@@ -359,12 +373,19 @@ impl PeerHandler for Engine {
         match request {
             Ask::Census(asked) => reply(Reply::Census(self.maintenance.on_census(&asked))),
             Ask::Report(asked) => reply(Reply::Report(self.maintenance.on_report(asked))),
+            Ask::Relay(relay) if let Some(siblings) = self.cluster.peers.siblings().cloned() => {
+                tasks::spawn(async move { reply(Reply::Relay(siblings.answer(relay).await)) });
+            }
             request => self.replication.peer_service.handle(request, reply),
         }
     }
 
     fn unix_ms(&self) -> u64 {
         self.cluster.own_clock.read().unwrap_or(0)
+    }
+
+    fn machine(&self) -> u64 {
+        self.cluster.peers.machine_of(self.cluster.me).unwrap_or(0)
     }
 
     fn tracer(&self) -> Option<&Tracer> {
