@@ -10,12 +10,17 @@ import { blake3 } from "../../client-wasm/js/node_modules/@noble/hashes/blake3.j
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB, Server, startServers, stopAll } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
+import { partLinks, untilInShards, uploadFiles } from "../harness/upload-files.mjs";
 import { until, untilServing } from "../harness/wait.mjs";
+import { digest } from "../s3/harness/wire.mjs";
 import { Balancer } from "./balancer.mjs";
 import { assertPlanted, attempt, BODIES, BUCKET, convert, files, fingerprint, KEY, PLANTED, plant, QUICK, readable, s3, secret, startPlanted, writeKeys } from "./folders.mjs";
 
 const SSE = "x-amz-server-side-encryption";
-const largeFile = (folder) => files(join(folder, "uploads")).find((path) => Math.floor(statSync(path).size / MIB) === 1);
+const largeFiles = (folder) => uploadFiles(folder).filter((path) => Math.floor(statSync(path, { throwIfNoEntry: false })?.size / MIB) === 1);
+const largeFile = (folder) => largeFiles(folder)[0];
+/** By name, because a node moves the links into their shard. */
+const fingerprintLinks = (folder) => Object.fromEntries(partLinks(folder).map((path) => [basename(path), digest("sha1", readFileSync(path))]));
 
 test("a killed node's folder", async (t) => {
   const [scope, key] = [Scope.of(t), secret()];
@@ -67,7 +72,8 @@ test("a killed node's folder", async (t) => {
   });
 
   await t.test("gets a new operator key without a rewrite, even with a corrupt key file", async () => {
-    const [next, before] = [secret(), fingerprint(join(node.folder, "joined"))];
+    const [next, before] = [secret(), fingerprintLinks(node.folder)];
+    assert.notDeepEqual(before, {});
     node.flags = [...QUICK, KEY];
     for (const [at, keys] of [[next, key], [next]].entries()) {
       writeFileSync(join(node.folder, `folder-key-${at + 1}`), "corrupt");
@@ -76,7 +82,7 @@ test("a killed node's folder", async (t) => {
       await assertPlanted(node);
       await node.stop();
     }
-    assert.deepEqual([fingerprint(join(node.folder, "joined")), readable(node.folder)], [before, []]);
+    assert.deepEqual([fingerprintLinks(node.folder), readable(node.folder)], [before, []]);
     writeKeys(scope, key);
     await node.assertRefusesToStart(/another key/);
     writeKeys(scope, next);
@@ -111,8 +117,8 @@ test("a cluster is converted under load, and then repairs corruption", async (t)
   assert.equal((await putEncrypted()).headers[SSE], "AES256");
   await (await Server.create(scope, "node-1")).assertRefusesToStart(/was converted/);
 
-  const victim = nodes.find(({ folder }) => files(join(folder, "joined")).length > 0);
-  const paths = [largeFile(victim.folder), ...files(join(victim.folder, "joined"))];
+  const victim = nodes.find(({ folder }) => partLinks(folder).length > 0);
+  const paths = [...(await untilInShards(victim.folder, largeFiles)), ...(await untilInShards(victim.folder, partLinks))];
   const starts = () => paths.map((path) => readFileSync(path).toString("hex", 0, 64)).join();
   const intact = starts();
   for (const path of paths) writeFileSync(path, "corrupt", { flag: "r+" });

@@ -8,9 +8,10 @@ import { describe, test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
 import { MIB, Server } from "../harness/server.mjs";
+import { untilInShards } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { assertDeletesFreeSpace, fill, remove, RESERVE_BYTES, startOnSmallDisk, tryPut } from "./full-node.mjs";
-import { enterMountNamespace, mountDisk, takeLastInode } from "./small-disk.mjs";
+import { enterMountNamespace, mountDisk, mountOnItself, takeLastInode } from "./small-disk.mjs";
 
 enterMountNamespace();
 
@@ -60,9 +61,10 @@ describe("full disks", { concurrency: true }, () => {
 
   test("without hard links, a completion that fills the disk frees its copy, and can be repeated", async (t) => {
     const { server, disk, complete, assertCompletes } = await uploadOnSmallDisk(t);
-    // No link crosses into another file system.
-    mountDisk(server.scope, join(server.folder, "joined"), "size=1m");
+    await untilInShards(server.folder);
+    mountOnItself(server.scope, join(server.folder, "incoming"));
     assert.match(await complete(), /InsufficientCapacity/);
+    await server.untilLogged(({ message }) => /cannot hard-link a part/.test(message));
     await until("a put has room again", async () => (await tryPut(server, 0)).status === 200);
     rmSync(join(disk, "other"));
     await assertCompletes();

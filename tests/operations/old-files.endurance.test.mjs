@@ -4,9 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readdirSync } from "node:fs";
 import { get } from "node:http";
-import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -16,9 +14,10 @@ import { Link } from "../harness/link.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { MIB, Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
+import { uploadFiles } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 
-const untilFiles = ({ folder }, count) => until(`${count} files are left`, () => readdirSync(join(folder, "uploads")).length === count);
+const untilFiles = ({ folder }, count) => until(`${count} files are left`, () => uploadFiles(folder).length === count);
 
 describe("old files", { concurrency: true }, () => {
   test("a download at 50 KiB/s outlasts the replacement of its object", async (t) => {
@@ -68,7 +67,7 @@ describe("old files", { concurrency: true }, () => {
       await cli.run("versions", "purge", "b/newest", (await server.json("versions", "list", "b/newest"))[0].version_id);
       await server.stop(signal);
       await server.start();
-      await untilFiles(server, 2).finally(() => assert.equal(readdirSync(join(server.folder, "uploads")).length, 2));
+      await untilFiles(server, 2).finally(() => assert.equal(uploadFiles(server.folder).length, 2));
       for (const key of ["old", "newest"]) assert(body.equals((await server.object("GET", `b/${key}`)).bytes));
     });
   }

@@ -24,6 +24,12 @@ export function mountDisk(scope, folder, limits) {
   scope.defer(() => execFileSync("umount", ["--lazy", folder]));
 }
 
+/** Makes `folder` a mount of its own. It still shares its disk's space, but no hard link crosses a mount. */
+export function mountOnItself(scope, folder) {
+  execFileSync("mount", ["--bind", folder, folder]);
+  scope.defer(() => execFileSync("umount", ["--lazy", folder]));
+}
+
 /** Appends to `file` until no byte is left. */
 export function takeLastByte(file) {
   const descriptor = openSync(file, "a");

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -11,6 +11,7 @@ import { Store } from "../../client-wasm/js/dist/inline.js";
 import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, forEachNumber, MIB, Server, startAll, startServers, stopAll } from "../harness/server.mjs";
+import { uploadFiles } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 
 const configure = async ({ cli }, config) => cli.run("bucket", "set", "b", await cli.file(config));
@@ -57,7 +58,7 @@ describe("undo", { concurrency: true }, () => {
     const { stderr } = await cli.attempt("rewind", "b/d/", `--to=${yesterday}`);
     assert.match(stderr, /2 restored, 1 deleted, 300 unchanged/);
     assert.ok((await server.object("GET", "b/d/large")).bytes.equals(large));
-    assert.equal(readdirSync(join(server.folder, "uploads")).length, 1, "a large body was copied");
+    assert.equal(uploadFiles(server.folder).length, 1, "a large body was copied");
     const resumed = await cli.attempt("rewind", "b/d/", ...stderr.match(/to resume .* (--to .*)/)[1].split(" "));
     assert.match(resumed.stderr, /0 restored, 0 deleted/);
     await cli.run("rewind", "b/d/", "--to", resumed.stderr.match(/to undo it: .* --to (\S+)/)[1]);
@@ -75,7 +76,7 @@ describe("undo", { concurrency: true }, () => {
     await cli.run("versions", "purge", "-r", "b", "--old");
     assert.ok((await server.object("GET", "b/d/large")).bytes.equals(large));
     await cli.run("versions", "purge", "-r", "b", "--all");
-    await until("the large body is freed", () => servers.every(({ folder }) => readdirSync(join(folder, "uploads")).length === 0));
+    await until("the large body is freed", () => servers.every(({ folder }) => uploadFiles(folder).length === 0));
     await cli.run("bucket", "delete", "b");
   });
 

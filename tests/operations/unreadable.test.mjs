@@ -2,22 +2,21 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
 import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, MIB, startServers } from "../harness/server.mjs";
+import { untilInShards } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 
 // A page has 4,096 keys, so about ten keys of the corrupt objects' partitions are on the second.
 const GOOD_OBJECTS = 5000;
 const BAD_KEYS = Array.from({ length: 12 }, (_, number) => `bad ${String(number).padStart(2, "0")}`);
 
-function corruptLargeObjects({ folder }) {
-  for (const name of readdirSync(join(folder, "uploads"))) {
-    const path = join(folder, "uploads", name);
+function corrupt(paths) {
+  for (const path of paths) {
     const bytes = readFileSync(path);
     bytes[100] ^= 1;
     writeFileSync(path, bytes);
@@ -33,11 +32,11 @@ test("corrupt objects are named, and a new disk gets all others", async (t) => {
   for (const key of BAD_KEYS) await first.put(`b/${key}`, randomBytes(MIB + 1));
   await forEachNumber(GOOD_OBJECTS, (number) => first.put(`b/good/${number}`, "x"), 64);
   await first.cli.run("cluster", "wait", "--timeout=3m");
+  const largeFiles = [...(await untilInShards(first.folder)), ...(await untilInShards(second.folder))];
 
   await replaced.stop();
   rmSync(replaced.folder, { recursive: true });
-  corruptLargeObjects(first);
-  corruptLargeObjects(second);
+  corrupt(largeFiles);
   await replaced.start();
 
   const status = () => first.json("cluster", "status");

@@ -2,26 +2,18 @@
 // Each folder is a cluster of one node, so that no other replica can hide a misread.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 
 import { Scope } from "../harness/scope.mjs";
-import { Server } from "../harness/server.mjs";
 import { until } from "../harness/wait.mjs";
 import { CURRENT_LEVEL } from "../upgrade/feature-level.mjs";
-import { checkSample, hasJoinedUpload, revokeGrant, rewriteSample } from "./sample.mjs";
-
-const ARCHIVE = fileURLToPath(new URL("0.3.0.tar.xz", import.meta.url));
+import { checkSample, hasJoinedUpload, revokeGrant, rewriteSample, unpackSample } from "./sample.mjs";
 
 for (const name of ["plain", "encrypted"]) {
   test(`the ${name} folder of 0.3.0 opens with its grants, site and joined upload`, async (t) => {
     const scope = Scope.of(t);
-    execFileSync("tar", ["-xf", ARCHIVE, "-C", scope.folder]);
-    const { secrets, flags, sample } = JSON.parse(readFileSync(join(scope.folder, `${name}.json`), "utf8"));
-    const node = await Server.start(scope, name, { secrets, flags });
+    const { node, sample } = await unpackSample(scope, name);
+    await node.start();
     assert(hasJoinedUpload(node));
     await checkSample(sample, node);
 

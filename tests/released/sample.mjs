@@ -2,16 +2,21 @@
 // A sample is the JSON value that says how a node must answer for that data.
 
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 
 import { bearer } from "../harness/secured-node.mjs";
+import { Server } from "../harness/server.mjs";
+import { uploadFiles } from "../harness/upload-files.mjs";
 import { digest, Wire } from "../s3/harness/wire.mjs";
 import { assertServes, build, pageOf, release, scriptOf } from "../sites/sites.mjs";
 
 /** S3 allows no smaller first part. */
 export const TWO_PARTS = [5 << 20, 1_001];
 
+const ARCHIVE = fileURLToPath(new URL("0.3.0.tar.xz", import.meta.url));
 const BUCKET = "drive";
 const RULES = `[[allow]]
 prefix = "users/{sub}/"
@@ -84,8 +89,15 @@ async function upload(s3, path, partSizes) {
   return { path, etag: (await s3.send("HEAD", path)).headers.etag, sha256: digest("sha256", Buffer.concat(parts)) };
 }
 
+/** Unpacks the archive that 0.3.0 wrote. Resolves to the stopped node of its folder `name`, and that folder's sample. */
+export async function unpackSample(scope, name) {
+  execFileSync("tar", ["-xf", ARCHIVE, "-C", scope.folder]);
+  const { secrets, flags, sample } = JSON.parse(readFileSync(join(scope.folder, `${name}.json`), "utf8"));
+  return { node: await Server.create(scope, name, { secrets, flags }), sample };
+}
+
 /** Whether the node keeps a multipart upload as its parts, rather than as a copy. */
-export const hasJoinedUpload = ({ folder }) => readdirSync(join(folder, "uploads")).some((name) => name.endsWith(".joined"));
+export const hasJoinedUpload = ({ folder }) => uploadFiles(folder).some((path) => path.endsWith(".joined"));
 
 export async function checkSample(sample, node) {
   for (const [description, { status, path, token }] of Object.entries(sample.gets)) {

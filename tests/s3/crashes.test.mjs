@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { watch } from "node:fs";
+import { basename } from "node:path";
 import { test } from "node:test";
 
+import { isUploadFile, uploadFiles } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { addPart, assertAbsent, assertBytes, MIB, multipartEtag, uploadParts } from "./harness/objects.mjs";
@@ -44,8 +46,9 @@ test("crashes", async (t) => {
       await node.start();
       const upload = await uploadParts(second, { Bucket, Key: `during-${attempt++}` }, parts);
       await cluster.cli.untilHealthy();
-      // The next file to appear is the copy of the parts.
-      const watcher = watch(cluster.path("node-2/uploads"), (event) => event === "rename" && node.signal("SIGKILL"));
+      // The next file to appear is the object's. The known ones only leave for their shards.
+      const known = uploadFiles(cluster.path("node-2")).map((path) => basename(path));
+      const watcher = watch(cluster.path("node-2/incoming"), (_, name) => isUploadFile(name) && !known.includes(name) && node.signal("SIGKILL"));
       t.after(() => watcher.close());
       const [{ reason }] = await Promise.allSettled([doomed.completeMultipartUpload({ ...upload, IfNoneMatch: "*" })]);
       watcher.close();

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
+import { partLinks, untilInShards, uploadFiles, walkUploadPaths } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { assertBytes, MIB, uploadParts } from "./harness/objects.mjs";
@@ -13,21 +13,19 @@ import { assertBytes, MIB, uploadParts } from "./harness/objects.mjs";
 const PARTS = [5 * MIB + 7, 6_000_000, 1000].map((size) => randomBytes(size));
 const WHOLE = Buffer.concat(PARTS);
 
-const files = (node, folder) => (existsSync(join(node.folder, folder)) ? readdirSync(join(node.folder, folder)).map((name) => join(node.folder, folder, name)) : []);
-
 test("joined parts", async (t) => {
   const cluster = await Cluster.start(t, { nodes: 3 });
   const [s3, name] = [cluster.sdk(), { Bucket: await cluster.setBucket("films", "versioning = true"), Key: "film" }];
   const upload = await uploadParts(s3, name, PARTS);
   const { VersionId } = await s3.completeMultipartUpload(upload);
-  const hasJoined = (node) => files(node, "uploads").some((path) => path.endsWith(".joined"));
+  const hasJoined = (node) => uploadFiles(node.folder).some((path) => path.endsWith(".joined"));
   const joined = cluster.nodes.filter(hasJoined);
 
   await t.test("take no second copy", async () => {
     // A replica that lags may fetch a plain file instead.
     assert(joined.length >= 2);
     for (const node of joined) {
-      const stats = [...files(node, "uploads"), ...files(node, "joined")].flatMap((path) => statSync(path, { throwIfNoEntry: false }) ?? []);
+      const stats = Array.from(walkUploadPaths(node.folder), (path) => statSync(path, { throwIfNoEntry: false }) ?? []).flat();
       const sizes = new Map(stats.map(({ ino, size }) => [ino, size]));
       assert([...sizes.values()].reduce((sum, size) => sum + size) < 1.01 * WHOLE.length);
     }
@@ -44,7 +42,8 @@ test("joined parts", async (t) => {
   });
 
   await t.test("are repaired by a scrub", async () => {
-    const linkOf = (node, part) => files(node, "joined").find((path) => readFileSync(path).subarray(0, part.length).equals(part));
+    for (const node of joined) await untilInShards(node.folder, partLinks);
+    const linkOf = (node, part) => partLinks(node.folder).find((path) => readFileSync(path).subarray(0, part.length).equals(part));
     rmSync(linkOf(joined[0], PARTS[1]));
     writeFileSync(linkOf(joined[1], PARTS[0]), "corrupt", { flag: "r+" });
     await cluster.cli.run("cluster", "scrub");

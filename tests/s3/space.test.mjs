@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readdirSync } from "node:fs";
 import { describe, test } from "node:test";
 
 import { binary } from "../harness/settings.mjs";
+import { uploadFiles } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { assertBytes, MIB, uploadParts } from "./harness/objects.mjs";
@@ -41,6 +41,6 @@ async function abandoned(cluster) {
 }
 
 function untilFiles(cluster, count) {
-  const hasCount = ({ name }) => readdirSync(cluster.path(name, "uploads")).length === count;
+  const hasCount = ({ folder }) => uploadFiles(folder).length === count;
   return until(`each node has ${count} upload files`, () => cluster.nodes.every(hasCount));
 }
