@@ -150,6 +150,7 @@ impl Replication {
             router: router.clone(),
             reader: reader.clone(),
             lister: lister.clone(),
+            hints: acceptor.hints.clone(),
         });
         let events =
             Arc::new(EventStore { cluster: cluster(), store: store(), router: router.clone(), backlog });

@@ -1,11 +1,14 @@
 //! One replica's answer to a listing: its heads in key order, without most of each large folder. Also their wire form.
 
+use std::time::Duration;
+
 use holdfast_core::error::{Error, Invalid};
 use holdfast_core::ids::{BucketName, ObjectKey};
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::{Entry, FOLDER_OBJECTS, Query, Run};
 use holdfast_proto::v1;
 use node_storage::store::{SCAN_ENTRIES_MAX, ScanPage, ScanStart, Store};
+use tokio::time::Instant;
 
 /// Ranges of version numbers in one replica's answer. With its largest heads that stays within a peer frame.
 const PAGE_RANGES_MAX: usize = 200_000;
@@ -13,6 +16,8 @@ const PAGE_RANGES_MAX: usize = 200_000;
 const EDIT_RANGES: usize = 1000;
 /// Folders that one answer skips. Each costs a seek in an uncached index.
 const SKIPS_MAX: Limit = Limit::new("skipped folders", 64, 1);
+/// A slow disk skips fewer, so that its answer still travels with those of its siblings.
+const READ_FOR_MAX: Duration = Duration::from_millis(20);
 
 /// Reads the answer to `list`. Its first run begins at `list.from`. Blocks.
 pub(crate) fn read(store: &Store, list: &v1::ListLocal) -> Result<Vec<Run>, Error> {
@@ -27,15 +32,19 @@ pub(crate) fn read(store: &Store, list: &v1::ListLocal) -> Result<Vec<Run>, Erro
     let mut kept = 0;
     let mut skips = 0;
     let mut ranges = 0;
+    let began = Instant::now();
     loop {
         let ScanPage { entries, tombstones, complete } =
             scan(store, &bucket, &list.prefix, ScanStart::From(&from), rows)?;
         let mut run = Run { from, entries, tombstones, complete };
         let is_too_large = trim_versions(&mut run, list, &mut ranges);
-        let folder_end = (skips < skips_max).then(|| run.cut_last_folder(&query)).flatten();
+        // An asker that comes back into a folder has found its first objects deleted.
+        let folder = run.last_key().and_then(|key| query.common_prefix(key));
+        let is_revisited = folder.is_some_and(|folder| list.from.starts_with(folder.as_bytes()));
+        let folder_end = (skips < skips_max && !is_revisited).then(|| run.cut_last_folder(&query)).flatten();
         let keys = run.entries.len() + run.tombstones.iter().len();
         let after_last = run.last_key().map(|key| [key.as_bytes(), b"\0"].concat());
-        let is_last = is_too_large || run.complete || skips == skips_max;
+        let is_last = is_too_large || run.complete || skips == skips_max || began.elapsed() >= READ_FOR_MAX;
         if runs.is_empty() || run.complete || keys > 0 {
             runs.push(run);
         }

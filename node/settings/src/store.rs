@@ -56,9 +56,9 @@ pub struct SettingsStore {
     shared: SharedSettings,
 }
 
-/// The latest read of any node of a process. Cheap to clone.
+/// The latest read of any node of a process, with the id of its cluster: a disk may have come from another. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct SharedSettings(Arc<RwLock<Option<Cached>>>);
+pub struct SharedSettings(Arc<RwLock<Option<(u64, Cached)>>>);
 
 #[derive(Clone)]
 struct Cached {
@@ -239,7 +239,10 @@ impl SettingsStore {
         }
         let is_fit =
             |read: &Cached| is_within(read.read_at, FRESH_FOR) && read.snapshot.data_key == self.data_key();
-        let Some(read) = self.shared.0.read().clone().filter(is_fit) else { return };
+        let Some((cluster, read)) = self.shared.0.read().clone() else { return };
+        if cluster != self.backend.cluster_id() || !is_fit(&read) {
+            return;
+        }
         self.cached.send_if_modified(|cached| {
             let is_later = cached.refreshing.is_none()
                 && cached.confirmed_at.is_some()
@@ -273,6 +276,7 @@ impl SettingsStore {
         let this = self.clone();
         tasks::spawn(async move {
             let read = this.read(began + READ_TIMEOUT).await;
+            let cluster = this.backend.cluster_id();
             this.cached.send_modify(|cached| match read {
                 Ok(snapshot) => {
                     let read = Cached {
@@ -283,7 +287,7 @@ impl SettingsStore {
                         failed_at: None,
                         fault: None,
                     };
-                    *this.shared.0.write() = Some(read.clone());
+                    *this.shared.0.write() = Some((cluster, read.clone()));
                     this.install(cached, read);
                 }
                 Err(error) => {

@@ -43,6 +43,13 @@ impl SimClient {
         self.another("streaming", self.endpoints.to_vec(), Arc::new(Streaming(self.net.clone())))
     }
 
+    /// As [`Self::streaming`], to one node only.
+    pub fn streaming_at(&self, node: &str) -> Client {
+        let client = self.another("streaming", vec![address(node)], Arc::new(Streaming(self.net.clone())));
+        client.use_endpoints_only();
+        client
+    }
+
     /// A copy of this client for the cluster of `nodes`. Its plain HTTP requests have no token.
     pub(crate) fn at(&self, nodes: &[String]) -> Self {
         Self {

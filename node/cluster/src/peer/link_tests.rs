@@ -44,6 +44,7 @@ async fn answer(io: BoxIo, node: NodeId, asleep: Arc<AtomicBool>) {
         }
         for request in frame.requests {
             let pong = Reply::Pong(v1::Pong {
+                machine: 0,
                 standing: None,
                 node: node.to_bytes().to_vec().into(),
                 life: LIFE,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::ids::{BucketName, ObjectName};
+use holdfast_core::ids::{BucketName, ObjectName, Partition};
 use holdfast_core::limit::{Limit, Period};
 use holdfast_core::listing::{Keys, LIST_LIMIT_MAX};
 use holdfast_core::sometimes;
@@ -27,6 +27,7 @@ use node_settings::store::SettingsStore;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::reader::{Key, Reader};
+use super::schedule::Schedule;
 use super::{Position, of_bucket};
 use crate::multipart::UnfinishedUploads;
 
@@ -38,6 +39,8 @@ const ROUND_EVERY_MAX: Period = Period::of_seconds("expiry round", 3600, 15);
 /// After each page it rests this many times as long as its reads took.
 const RESTS: u32 = 10;
 const KEYS_AT_ONCE: usize = 8;
+/// Pages of written keys that are judged in a row: the whole log of them.
+const FOLLOWED_PAGES_MAX: Limit = Limit::new("followed pages of writes", 16, 4);
 /// Versions of one key that are judged, and removed, in one step.
 const STEP_VERSIONS: Limit = Limit::new("expired versions", 256, 1);
 /// A request begins no further key after this.
@@ -76,40 +79,74 @@ struct Step {
     deletes_object: bool,
     /// The version with which the next step goes on.
     next: Option<u64>,
+    /// Without a write, nothing of what the step has judged is due before this time.
+    earliest_unix_ms: Option<u64>,
+}
+
+/// The outcome of all steps on a key.
+struct Found {
+    /// How many objects, versions and markers were due.
+    due: usize,
+    /// See [`Step::earliest_unix_ms`].
+    earliest_unix_ms: u64,
 }
 
 impl Expirer {
     /// The worker.
     pub(crate) async fn run(self) {
-        let mut last_round: Option<(Instant, _)> = None;
+        let mut schedule = Schedule::default();
         loop {
             let mut changes = self.settings.changes();
             let mut pause = POLL_EVERY.get();
             if let Ok(reader) = Reader::new(&self.backend) {
                 let settings = self.settings.current().await.unwrap_or_else(|_| self.settings.last_known());
-                let policies =
-                    Vec::from_iter(settings.policies().filter(|(_, it)| it.undo.rules().next().is_some()));
-                let shortest = policies.iter().filter_map(|(_, policy)| policy.undo.shortest_age_ms()).min();
+                let policies = settings.policies().map(|(bucket, policy)| (bucket, &policy.undo));
+                let policies = Vec::from_iter(policies.filter(|(_, policy)| policy.rules().next().is_some()));
+                let shortest = policies.iter().filter_map(|(_, policy)| policy.shortest_age_ms()).min();
                 let every = (Duration::from_millis(shortest.unwrap_or(u64::MAX)) / 4)
                     .clamp(ROUND_EVERY_MIN, ROUND_EVERY_MAX.get());
-                // Any change of the settings may be a new rule, but S3 clients make many.
-                let is_due = last_round.is_none_or(|(at, version)| {
-                    at.elapsed()
-                        >= if version == settings.version { every } else { every.min(POLL_EVERY.get()) }
-                });
-                if is_due && !policies.is_empty() {
-                    for (bucket, policy) in &policies {
-                        if let Err(error) = self.expire_bucket(&reader, bucket, &policy.undo).await {
-                            tracing::warn!(bucket, %error, "expiry is incomplete; the next round repeats it");
-                        }
+                schedule.on_policies(policies.iter().copied());
+                if !policies.is_empty() {
+                    self.follow_writes(&reader, &mut schedule).await;
+                }
+                for (bucket, policy) in policies {
+                    if !schedule.is_round_due(bucket, every) {
+                        continue;
                     }
-                    last_round = Some((Instant::now(), settings.version));
+                    if let Err(error) = self.expire_bucket(&reader, bucket, policy, &mut schedule).await {
+                        schedule.lower(bucket, 0);
+                        tracing::warn!(bucket, %error, "expiry is incomplete; the next round repeats it");
+                    }
+                    schedule.end_round(bucket);
                     Workers::did("ended a round");
                 }
                 pause = pause.min(every);
             }
             sleep(ROUND_EVERY_MIN).await;
             drop(timeout(pause - ROUND_EVERY_MIN, changes.changed()).await);
+        }
+    }
+
+    /// Judges the keys that were written since the last call, so that the schedule knows when they are due.
+    async fn follow_writes(&self, reader: &Reader, schedule: &mut Schedule) {
+        schedule.on_tended(Partition::all().filter(|partition| reader.store.tends(*partition)).collect());
+        for _ in 0..FOLLOWED_PAGES_MAX.get() {
+            let (next, names) = reader.store.written_since(schedule.position);
+            schedule.position = Some(next);
+            let Some(mut names) = names else { return schedule.on_gap() };
+            if names.is_empty() {
+                return;
+            }
+            let now_unix_ms = self.backend.ambient().unix_ms();
+            names.retain(|name| schedule.followed(name.bucket.as_str(), now_unix_ms).is_some());
+            let Ok(records) = reader.store.local_records(names).await else { return schedule.on_gap() };
+            for key in records.into_iter().filter_map(|(name, record)| Key::of(name, &record)) {
+                let bucket = key.name.bucket.as_str();
+                let Some(policy) = schedule.followed(bucket, now_unix_ms) else { continue };
+                let suggest = Pass { backend: &self.backend, reader, policy, mode: Mode::Suggest };
+                let due_unix_ms = suggest.all_steps(&key).await.map_or(0, |found| found.earliest_unix_ms);
+                schedule.lower(bucket, due_unix_ms);
+            }
         }
     }
 
@@ -172,18 +209,32 @@ impl Expirer {
         })
     }
 
-    async fn expire_bucket(&self, reader: &Reader, name: &str, policy: &UndoPolicy) -> Result<(), Error> {
+    async fn expire_bucket(
+        &self,
+        reader: &Reader,
+        name: &str,
+        policy: &UndoPolicy,
+        schedule: &mut Schedule,
+    ) -> Result<(), Error> {
         let (bucket, mut expired) = (&BucketName::new(name)?, 0);
         let suggest = Pass { backend: &self.backend, reader, policy, mode: Mode::Suggest };
-        for prefix in outermost(policy.rules().map(|rule| &*rule.prefix)) {
+        let own_unix_ms = self.backend.ambient().unix_ms();
+        let scans =
+            schedule.begin_scan(name, own_unix_ms.max(self.backend.clock(&of_bucket(bucket)).stamp_unix_ms));
+        sometimes!(!scans, "a round of expiry skips a bucket in which nothing is due");
+        for prefix in outermost(policy.rules().filter(|_| scans).map(|rule| &*rule.prefix)) {
+            Workers::did("scanned a bucket");
             let mut after = Some(String::new());
             while let Some(from) = after {
                 let (began, mut suspects) = (Instant::now(), Vec::new());
                 let keys;
                 (keys, after) = reader.store.local_page(bucket, prefix, &from).await?;
                 for key in keys.into_iter().filter_map(|(name, record)| Key::of(name, &record)) {
-                    suspects.extend((suggest.all_steps(&key).await? > 0).then_some(key.name));
+                    let found = suggest.all_steps(&key).await?;
+                    schedule.lower(name, found.earliest_unix_ms);
+                    suspects.extend((found.due > 0).then_some(key.name));
                 }
+                self.follow_writes(reader, schedule).await;
                 sleep(RESTS * began.elapsed()).await;
                 expired += self.expire_keys(reader, bucket, suspects).await?;
             }
@@ -222,7 +273,7 @@ impl Expirer {
             let expire = |name: ObjectName| async move {
                 let done = async {
                     Ok::<_, Error>(match reader.key(&name, soon()).await? {
-                        Some(key) => pass.all_steps(&key).await?,
+                        Some(key) => pass.all_steps(&key).await?.due,
                         None => 0,
                     })
                 };
@@ -243,11 +294,12 @@ impl Expirer {
 }
 
 impl Pass<'_> {
-    /// Answers how much was due. A suggestion ends at the first find.
-    async fn all_steps(&self, key: &Key) -> Result<usize, Error> {
+    /// A suggestion ends at the first find.
+    async fn all_steps(&self, key: &Key) -> Result<Found, Error> {
         let mut step = self.step(key, 0).await?;
-        let mut found = step.entries.len();
-        while let Some(first) = step.next.filter(|_| !matches!(self.mode, Mode::Suggest) || found == 0) {
+        let mut found =
+            Found { due: step.entries.len(), earliest_unix_ms: step.earliest_unix_ms.unwrap_or(u64::MAX) };
+        while let Some(first) = step.next.filter(|_| !matches!(self.mode, Mode::Suggest) || found.due == 0) {
             let again = if matches!(self.mode, Mode::Suggest) {
                 Some(key.clone())
             } else {
@@ -255,7 +307,8 @@ impl Pass<'_> {
             };
             let Some(key) = again else { break };
             step = self.step(&key, first).await?;
-            found += step.entries.len();
+            found.due += step.entries.len();
+            found.earliest_unix_ms = found.earliest_unix_ms.min(step.earliest_unix_ms.unwrap_or(u64::MAX));
         }
         Ok(found)
     }
@@ -297,17 +350,23 @@ impl Pass<'_> {
             if older.is_none() && self.policy.version_due(text, None, UNIX_MS_MIN, newer).is_none() {
                 break;
             }
-            let Some(successor) = self.entry(key, number).await? else { continue };
+            let Some(successor) = self.entry(key, number).await? else {
+                // The own replica may yet receive this version, without a write of its key.
+                step.may_be_due_at(0);
+                continue;
+            };
             let since_unix_ms = successor.object.modified_unix_ms;
             if let Some((entry, newer)) = older.replace((successor, newer)) {
                 let due = |object, since_unix_ms| self.policy.version_due(text, object, since_unix_ms, newer);
-                if !due(None, since_unix_ms.max(UNIX_MS_MIN)).is_some_and(|due| due.has_come(clock)) {
+                let Some(soonest) = due(None, since_unix_ms.max(UNIX_MS_MIN)) else { break };
+                if !soonest.has_come(clock) {
+                    step.may_be_due_at(soonest.unix_ms);
                     break;
                 }
+                let due =
+                    due(Some(&entry.object), since_unix_ms).inspect(|due| step.may_be_due_at(due.unix_ms));
                 let is_free = entry.lock().allows_removal(clock.past_unix_ms, false);
-                if let Some(due) =
-                    due(Some(&entry.object), since_unix_ms).filter(|due| is_free && due.has_come(clock))
-                {
+                if let Some(due) = due.filter(|due| is_free && due.has_come(clock)) {
                     step.add(key, &entry, due);
                 }
                 if at >= STEP_VERSIONS.get() as u64 && number != key.current.number {
@@ -319,6 +378,7 @@ impl Pass<'_> {
             true => self.policy.marker_due(text, &key.current.object).filter(|_| step.numbers == *kept),
             false => self.policy.object_due(text, &key.current.object),
         };
+        let due = due.inspect(|due| step.may_be_due_at(due.unix_ms));
         due.filter(|due| due.has_come(clock)).into_iter().for_each(|due| step.add(key, &key.current, due));
         Ok(step)
     }
@@ -376,6 +436,10 @@ impl Pass<'_> {
 }
 
 impl Step {
+    fn may_be_due_at(&mut self, unix_ms: u64) {
+        self.earliest_unix_ms = Some(self.earliest_unix_ms.map_or(unix_ms, |earliest| earliest.min(unix_ms)));
+    }
+
     fn add(&mut self, key: &Key, entry: &Entry, due: Due<'_>) {
         let kind = if entry.is_marker() {
             "marker"

@@ -6,6 +6,7 @@ pub(crate) mod expirer;
 mod listing;
 mod reader;
 mod rewind;
+mod schedule;
 mod trace;
 
 use std::sync::Arc;

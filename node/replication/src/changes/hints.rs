@@ -68,6 +68,13 @@ impl Hints {
         v1::Hints { next, is_continuous, names, layout_version, will_wake: sleeper.is_some() }
     }
 
+    /// As [`HintLog::on_poll`], for a reader in this node.
+    pub(crate) fn since(&self, position: Option<u64>) -> (u64, Option<Vec<ObjectName>>) {
+        let log = &mut self.state.lock().log;
+        let (next, names) = log.on_poll(position);
+        (next, names.map(|names| names.cloned().collect()))
+    }
+
     pub(crate) fn on_woken(&self, by: NodeId) {
         self.wakers.lock().insert(by);
         self.has_wakers.notify_one();

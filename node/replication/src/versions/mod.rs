@@ -43,6 +43,7 @@ pub struct VersionStore {
     pub(crate) router: Arc<Router>,
     pub(crate) reader: Arc<QuorumReader>,
     pub(crate) lister: Arc<Lister>,
+    pub(crate) hints: Arc<crate::changes::hints::Hints>,
 }
 
 impl VersionStore {
@@ -97,6 +98,30 @@ impl VersionStore {
             Keys::Versioned.include(record) && self.tends(name.partition())
         };
         Ok((keys.filter(is_wanted).collect(), next))
+    }
+
+    /// The next keys that the own replica has stored from `position` on, and the position after them. `None`: some are missing.
+    pub fn written_since(&self, position: Option<u64>) -> (u64, Option<Vec<ObjectName>>) {
+        self.hints.since(position)
+    }
+
+    /// As [`Self::local_page`], for these keys.
+    pub async fn local_records(
+        &self,
+        mut names: Vec<ObjectName>,
+    ) -> Result<Vec<(ObjectName, Record)>, Error> {
+        names.retain(|name| self.tends(name.partition()));
+        let read = move |store: &Store| {
+            let mut records = Vec::new();
+            for name in names {
+                let record = store.read(&name, false)?.map(|(_, record)| record);
+                records.extend(
+                    record.filter(|record| Keys::Versioned.include(record)).map(|record| (name, record)),
+                );
+            }
+            Ok::<_, Error>(records)
+        };
+        self.store.ask_aside(read).await?
     }
 
     /// Whether this node is the partition's first reachable replica. An idle partition may have no leader, and two nodes that
