@@ -13,6 +13,7 @@ mod assign;
 mod change;
 mod fewest;
 mod fork;
+mod index_sharing;
 mod layout;
 mod leaders;
 mod loss;
@@ -29,6 +30,7 @@ mod waves;
 mod zones;
 
 pub use change::{has_majority, next_layout, next_layout_sparing};
+pub use index_sharing::IndexSharing;
 pub use layout::{Layout, Leaving, Member, PartitionLayout};
 pub use loss::Loss;
 pub use plan::{PlanError, REPLICATION_MAX, first_layout};

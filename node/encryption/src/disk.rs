@@ -63,6 +63,10 @@ impl Disk for EncryptedDisk {
         self.inner.link(from, to)
     }
 
+    fn with_same_key(&self, other: Arc<dyn Disk>) -> Arc<dyn Disk> {
+        Arc::new(Self::new(other, self.key))
+    }
+
     fn is_encrypted(&self) -> bool {
         true
     }

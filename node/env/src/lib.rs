@@ -105,6 +105,14 @@ pub trait Disk: Send + Sync + 'static {
     fn is_encrypted(&self) -> bool {
         false
     }
+    /// Another device, encrypted with this folder's key if it has one.
+    fn with_same_key(&self, other: Arc<dyn Disk>) -> Arc<dyn Disk> {
+        other
+    }
+    /// The device of the index's files, if that is another one.
+    fn index_disk(&self) -> Option<&dyn Disk> {
+        None
+    }
     /// Numbers for the machine, and for the device within it. Zeros: not known. Does not block.
     fn location(&self) -> (u64, u64) {
         (0, 0)

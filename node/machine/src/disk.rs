@@ -125,7 +125,10 @@ impl Disk<'_> {
     async fn probe(&self, node: &CancellationToken) -> Result<Mark, String> {
         let (folder, mounts) =
             (self.settings.data_dir.clone(), || std::fs::read("/proc/self/mountinfo").ok());
-        let (before, mut probing) = (mounts(), spawn_blocking(move || marker::probe(&folder)));
+        let index_dir = self.settings.machine.index_dir.clone();
+        let before = mounts();
+        let mut probing =
+            spawn_blocking(move || marker::probe(&folder)?.with_index_dir(index_dir.as_deref()));
         if let Ok(probed) = timeout(HUNG_AFTER, &mut probing).await {
             return probed.map_err(|error| error.to_string())?;
         }

@@ -151,6 +151,11 @@ fn token_in(folder: &Path, start: &str) -> Option<String> {
 fn convert(old: &Path, new: &Path, keys: &OperatorKeys) -> Result<String> {
     let from = opened(old, keys)?;
     let _lock = from.lock().map_err(|error| format!("stop its node first ({error})"))?;
+    if old.join(node_server::store::INDEX_DIR_FILE).exists() {
+        return Err(
+            "its index is in index-dir: start the node once without that setting, which moves it back".into(),
+        );
+    }
     let raw = Arc::new(RealDisk::new(new.to_owned())?);
     let lock = File::open(new)?;
     lock.try_lock().map_err(|_| "another conversion is writing to the new folder")?;

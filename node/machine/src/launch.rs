@@ -38,7 +38,11 @@ async fn run(settings: &Settings) -> Result<(), String> {
     let no_signals = |error| format!("cannot install signal handlers: {error}");
     let stop = stop_on_signals().map_err(no_signals)?;
     let hangup = signal(SignalKind::hangup()).map_err(no_signals)?;
-    let host = Host::new(settings, Blocking::Threads);
+    let mut host = Host::new(settings, Blocking::Threads);
+    host.index_dirs = Some(Arc::new(crate::index_dir::RealIndexDirs));
+    if let Some(directory) = &settings.machine.index_dir {
+        crate::index_dir::check_marked(directory.as_ref()).map_err(|error| error.to_string())?;
+    }
     node::check_keys(settings).await?;
     crate::abandoned::check(settings).await?;
     let Some(settings) = stop.run_until_cancelled(crate::own_folder::until_usable(settings)).await else {

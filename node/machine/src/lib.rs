@@ -8,6 +8,7 @@ mod disks;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod folder;
+mod index_dir;
 mod launch;
 mod marker;
 mod node;

@@ -16,7 +16,7 @@ pub(crate) const MARKER_FILE: &str = "holdfast-disk";
 pub enum DiskCommand {
     /// Mark a mounted disk for use. A running process with this folder in its data-dirs starts its node within seconds
     Add {
-        /// The folder, as in data-dirs
+        /// The folder, as in data-dirs or index-dir
         folder: PathBuf,
         /// Accept an empty folder that seems to have no disk mounted
         #[arg(long, env = "HOLDFAST_ALLOW_SHARED_DEVICE", value_parser = clap::builder::BoolishValueParser::new())]
@@ -36,6 +36,17 @@ pub(crate) struct Mark {
     pub(crate) device: u64,
 }
 
+impl Mark {
+    /// Probes `index-dir` too. A node then stops with that device, and starts again when it is marked anew.
+    pub(crate) fn with_index_dir(mut self, directory: Option<&str>) -> Result<Self, String> {
+        if let Some(directory) = directory {
+            self.text +=
+                &probe(directory.as_ref()).map_err(|fault| format!("index-dir {directory}: {fault}"))?.text;
+        }
+        Ok(self)
+    }
+}
+
 impl DiskCommand {
     /// Errors are for people.
     pub fn run(&self) -> Result<(), String> {
@@ -52,7 +63,10 @@ impl DiskCommand {
                     ));
                 }
                 write(folder)?;
-                println!("Marked {}. `holdfast cluster status` shows its node.", folder.display());
+                println!(
+                    "Marked {}. `holdfast cluster status` shows the nodes that use it.",
+                    folder.display()
+                );
             }
             Self::Remove { folder } => {
                 let shown = folder.display();

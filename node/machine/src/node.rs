@@ -140,7 +140,8 @@ async fn until_removed(env: &Env) {
                 disk.entries(folder).is_ok_and(|mut files| !files.any(is_found))
             };
             // A repair sets the index aside under a longer name.
-            [("", node_server::store::IDENTITY_FILE), ("", "heads.redb"), ("wal", "")].into_iter().any(lacks)
+            let lacks_index = lacks(("", "heads.redb")) && lacks(("", node_server::store::INDEX_DIR_FILE));
+            lacks_index || lacks(("", node_server::store::IDENTITY_FILE)) || lacks(("wal", ""))
         });
         misses = if is_missing.await { misses.map(|misses| misses + 1) } else { Some(0) };
         tokio::time::sleep(if misses == Some(0) { FOLDER_CHECK_EVERY } else { FOLDER_CHECK_EVERY / 100 })

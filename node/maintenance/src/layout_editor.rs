@@ -66,6 +66,19 @@ impl LayoutEditor {
         if !change.drain.is_empty() || next.replication > layout.replication {
             check_room(&layout, &next, &self.reporter.ask_holdings(next.nodes.keys().copied()).await)?;
         }
+        if lost.is_empty() && next != *layout {
+            let holdings = self.reporter.ask_holdings(next.nodes.keys().copied()).await;
+            // A node that is down judges the layout when it starts.
+            let is_late =
+                |node: &&NodeId| self.cluster.peers.links.is_healthy(**node) && !holdings.contains_key(node);
+            let may_expose = next.replication == 1 && layout.replication > 1
+                || Crowding::of(&next).is_worse_than(Crowding::of(&layout));
+            if let Some(late) = next.nodes.keys().find(is_late).filter(|_| may_expose && !change.dry_run) {
+                let why = format!("node {late} has not reported in time where its index is: try again");
+                return Err(Error::owned(Code::Unavailable, why));
+            }
+            check_indexes(&layout, &next, &holdings)?;
+        }
         if let Some(paused) = change.paused.filter(|paused| *paused != next.paused) {
             next.paused = paused;
             next.version = layout.version + 1;
@@ -234,6 +247,24 @@ pub(crate) fn known_ids(view: &ClusterView, ids: &[String]) -> Result<BTreeSet<N
     match nodes.difference(&view.known_nodes()).next() {
         Some(unknown) => Err(no_such_node(*unknown)),
         None => Ok(nodes),
+    }
+}
+
+/// Refuses a change after which the loss of an index-dir's device would lose more than before.
+fn check_indexes(
+    layout: &Layout,
+    next: &Layout,
+    holdings: &BTreeMap<NodeId, Holdings>,
+) -> Result<(), Invalid> {
+    let devices = || holdings.iter().filter_map(|(node, it)| Some((*node, it.index_device?)));
+    match crate::risks::exposed_by_indexes(next, devices()) {
+        Some(partitions) if Some(partitions) > crate::risks::exposed_by_indexes(layout, devices()) => {
+            Err(Invalid::owned(format!(
+                "after this change the loss of one index-dir's device would lose acknowledged writes in {partitions} \
+             partitions: first restart the machines without index-dir"
+            )))
+        }
+        _ => Ok(()),
     }
 }
 

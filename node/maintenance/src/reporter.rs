@@ -31,6 +31,8 @@ pub(crate) struct Holdings {
     pub(crate) copy_rate_max: Option<u64>,
     /// The bytes that it can receive and still take puts.
     pub(crate) usable_bytes: u64,
+    /// The machine and device of its index, if that is not in its data folder.
+    pub(crate) index_device: Option<(u64, u64)>,
 }
 
 /// Makes this node's report, and collects those of all nodes.
@@ -64,6 +66,8 @@ impl Reporter {
         let report = v1::NodeReport {
             machine,
             device,
+            index_device: self.store.index_disk().map(|disk| disk.location().1),
+            index_free_bytes: self.store.index_disk().map(|disk| disk.free().unwrap_or(0)),
             reserve_bytes: Some(self.store.reserve_bytes()),
             compaction: Some(v1::Compaction {
                 garbage_bytes: space.garbage_bytes,
@@ -142,11 +146,13 @@ impl Reporter {
                 self.ask_report(node, v1::Report { by_partition: true, ..v1::Report::default() }).await?;
             let amounts: Vec<_> =
                 records.into_iter().zip(bytes).map(|(records, bytes)| Amount { records, bytes }).collect();
-            let v1::NodeReport { copy_rate_max, free_bytes, reserve_bytes, .. } = report?;
+            let v1::NodeReport { copy_rate_max, free_bytes, reserve_bytes, machine, index_device, .. } =
+                report?;
+            let index_device = index_device.map(|device| (machine, device));
             let usable_bytes =
                 receivable_bytes(free_bytes, reserve_bytes.unwrap_or(self.store.reserve_bytes()));
             (amounts.len() == usize::from(Partition::COUNT))
-                .then_some((node, Holdings { amounts, copy_rate_max, usable_bytes }))
+                .then_some((node, Holdings { amounts, copy_rate_max, usable_bytes, index_device }))
         });
         join_all(asked).await.into_iter().flatten().collect()
     }

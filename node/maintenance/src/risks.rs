@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::ids::NodeId;
-use holdfast_core::placement::{Layout, Leaving, Member, Risk, Space};
+use holdfast_core::placement::{IndexSharing, Layout, Leaving, Member, Risk, Space};
 use holdfast_proto::v1;
 use node_cluster::ClusterView;
 
@@ -29,7 +29,10 @@ pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
         partitions: by_address.partitions.max(by_kernel.partitions),
         domains: by_address.domains.min(by_kernel.domains),
     };
-    let disk = placements.risk(|node| located(node).map(|it| (it.machine, it.device)), counts);
+    let by_data = placements.risk(|node| located(node).map(|it| (it.machine, it.device)), counts);
+    let by_index = placements
+        .risk(|node| located(node).map(|it| (it.machine, it.index_device.unwrap_or(it.device))), counts);
+    let disk = Risk { partitions: by_data.partitions.max(by_index.partitions), ..by_data };
     let zone = placements.risk(|node| layout.nodes.get(&node).map(|member| &member.zone), counts);
     for (loss, Risk { partitions, domains }) in [("disk", disk), ("machine", machine), ("zone", zone)] {
         status.risks.push(v1::Risk {
@@ -42,6 +45,22 @@ pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
         let problem = format!("zone {zone} holds much more than its share of the capacity");
         v1::Finding::warning("unbalanced", problem, "add or replace a disk there")
     }));
+    let index_device = |node: &NodeId| {
+        let report = report_of(*node)?;
+        Some((*node, (report.machine, report.index_device?)))
+    };
+    status.findings.extend(exposed_by_indexes(layout, up.keys().filter_map(index_device)).map(
+        |partitions| {
+            let problem = format!(
+                "the loss of one index-dir's device would lose acknowledged writes in {partitions} partitions"
+            );
+            v1::Finding::critical(
+                "index-shared",
+                problem,
+                "restart that machine without index-dir, or add machines",
+            )
+        },
+    ));
     let mut staying = layout.nodes.clone();
     staying.retain(|node, member| is_up(*node) && member.leaving.is_none());
     status.findings.extend(lacking_space(layout, &staying, report_of).map(|(zone, bytes)| {
@@ -50,6 +69,22 @@ pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
             format!("restoring the replicas that zone {zone} has lost needs {mib} MiB more free space");
         v1::Finding::warning("repair-held", problem, "bring its disk back, or replace it")
     }));
+}
+
+/// The most partitions that have a write quorum's indexes on one of these devices. `None`: there are none.
+pub(crate) fn exposed_by_indexes(
+    layout: &Layout,
+    devices: impl Iterator<Item = (NodeId, (u64, u64))>,
+) -> Option<usize> {
+    let mut sharing = BTreeMap::<_, BTreeSet<NodeId>>::new();
+    for (node, device) in devices {
+        sharing.entry(device).or_default().insert(node);
+    }
+    let exposed = |nodes| match layout.index_sharing(nodes) {
+        IndexSharing::Quorum(partitions) => Some(partitions),
+        IndexSharing::Safe | IndexSharing::Zones => None,
+    };
+    sharing.values().filter_map(exposed).max()
 }
 
 /// Says so if the layout does not survive the loss of a zone or machine, although its members are in enough of them.

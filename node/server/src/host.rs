@@ -31,6 +31,8 @@ pub struct Host {
     pub disk_keys: watch::Sender<Option<OperatorKeys>>,
     /// The client URLs of the etcd that Holdfast runs. Empty without `run-etcd`.
     pub etcd_urls: watch::Sender<Vec<String>>,
+    /// Opens the directories of `index-dir`. Without it, a node whose index is in one does not start.
+    pub index_dirs: Option<Arc<dyn crate::store::IndexDirs>>,
     was_ready: watch::Sender<bool>,
     /// When the first node started.
     pub(crate) started_unix_ms: Arc<OnceLock<u64>>,
@@ -65,6 +67,7 @@ impl Host {
             front_end: FrontEnd::default(),
             status: watch::Sender::default(),
             certificates: None,
+            index_dirs: None,
             secrets: watch::Sender::new(security.secrets.clone()),
             disk_keys: watch::Sender::new(security.encryption.clone()),
             etcd_urls: watch::Sender::default(),

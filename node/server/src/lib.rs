@@ -8,6 +8,7 @@ pub mod config;
 mod doctor;
 pub mod engine;
 pub mod host;
+mod index_dir;
 
 pub mod logging;
 mod otlp;

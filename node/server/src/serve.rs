@@ -30,6 +30,7 @@ use crate::engine::{Engine, EngineOptions, EngineParts};
 use crate::env::{Env, Listener, tasks};
 use crate::host::Host;
 use crate::http::{ClientPort, StoreCheck, serve_connections};
+use crate::index_dir::IndexDir;
 use crate::metrics::{Membership, Metrics};
 use crate::otlp::Exporter;
 use crate::peer::{Holder, PeerHandler as _, serve_peers};
@@ -174,7 +175,14 @@ async fn serve_once(
     let peers = listen(peer_env, &settings.peer_listen, "peer-listen").await?;
     let addresses = addresses(settings, &*clients, &*peers)?;
 
-    let store = Store::open(env, store_options(settings, capacity, lives)).await?;
+    let store_options =
+        StoreOptions { index_dirs: host.index_dirs.clone(), ..store_options(settings, capacity, lives) };
+    let index_dir = IndexDir { host, env, settings };
+    if let Err(reason) = index_dir.check_stored().await {
+        index_dir.take_back(store_options).await;
+        return Err(ServeError::Refused(reason));
+    }
+    let store = Store::open(env, store_options.clone()).await?;
     if store.is_damaged() {
         // It has failed because of that, and says so again.
         drop(store.close().await);
@@ -263,11 +271,16 @@ async fn serve_once(
         tokio::join!(keep_registration(registration, entry, &store, lives), claim.renew());
         Ok(())
     };
+    let mut is_index_refused = false;
     let ended = tokio::select! {
         Some(()) = OptionFuture::from(exporter.as_mut().map(Exporter::run)) => Ok(()),
         ended = running.until(stop, &store) => ended,
         () = engine.until_astray() => Err(ServeError::OtherCluster(settings.cluster.clone())),
         reason = gate.refused.wait() => Err(ServeError::Refused(reason.clone())),
+        reason = index_dir.until_refused(&engine) => {
+            is_index_refused = true;
+            Err(ServeError::Refused(reason))
+        }
         ended = registered => ended,
         () = keep_gate(env, &gate) => Ok(()),
     };
@@ -276,10 +289,14 @@ async fn serve_once(
     running.stop(registration, &engine, &store, grace).await;
     match &ended {
         Ok(()) => claim.end().await,
+        Err(_) if is_index_refused => claim.end().await,
         Err(ServeError::Refused(_)) => claim.withdraw().await,
         Err(_) => {}
     }
     tokio::join!(close(&store), OptionFuture::from(exporter.as_mut().map(Exporter::flush)));
+    if is_index_refused {
+        index_dir.take_back(store_options).await;
+    }
     tracing::info!("stopped");
     if ended.is_err() && store.is_damaged() { Ok(Ended::Damaged) } else { ended.map(|()| Ended::Stopped) }
 }
@@ -287,6 +304,7 @@ async fn serve_once(
 fn store_options(settings: &Settings, capacity: u64, lives: &Lives) -> StoreOptions {
     let mut options = StoreOptions::new(&settings.cluster);
     options.fsync = settings.fsync;
+    options.index_dir.clone_from(&settings.machine.index_dir);
     options.checkpoint_log_bytes = settings.checkpoint_log;
     options.checkpoint_quiet = settings.checkpoint_quiet;
     options.reserve_bytes = settings.reserve.unwrap_or(RESERVE_BYTES.min(capacity / 5));

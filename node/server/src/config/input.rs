@@ -45,6 +45,11 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_STATE_DIR", value_name = "FOLDER")]
     pub state_dir: Option<PathBuf>,
 
+    /// A folder on a faster device for the indexes of this machine's nodes. Mark it with `holdfast disk add`. Only in a
+    /// cluster of several machines [default: each data folder]
+    #[arg(long, env = "HOLDFAST_INDEX_DIR", value_name = "FOLDER")]
+    pub index_dir: Option<PathBuf>,
+
     /// The memory to size budgets and caches for, at least 512Mi [default: the limit of the cgroup, or else the machine's]
     #[arg(long, env = "HOLDFAST_MEMORY", value_name = "BYTES")]
     pub memory: Option<ByteCount>,
@@ -174,7 +179,7 @@ pub struct SettingsInput {
     #[serde(deserialize_with = "seconds::deserialize")]
     pub tombstone_expiry_s: Option<u32>,
 
-    /// Seconds between scrubs, which verify all stored data and repair corruption [default: 604800, a week]
+    /// Seconds between scrubs, which verify all stored data and repair corruption [default: 604800, a week; 30 days on a hard disk]
     #[arg(long, env = "HOLDFAST_SCRUB_EVERY_S", value_name = "SECONDS", value_parser = seconds::parse)]
     #[serde(deserialize_with = "seconds::deserialize")]
     pub scrub_every_s: Option<u32>,
@@ -443,6 +448,7 @@ impl SettingsInput {
             data_dirs: self.data_dirs.or(other.data_dirs.filter(|_| !has_folders)),
             allow_shared_device: self.allow_shared_device.or(other.allow_shared_device),
             state_dir: self.state_dir.or(other.state_dir),
+            index_dir: self.index_dir.or(other.index_dir),
             memory: self.memory.or(other.memory),
             run_etcd: self.run_etcd.or(other.run_etcd),
             machine_folder: self.machine_folder.or(other.machine_folder),

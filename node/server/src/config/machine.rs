@@ -8,7 +8,7 @@ use holdfast_core::memory::Memory;
 use super::check::{ConfigError, check_one_folder, wrong};
 use super::{Secret, SettingsInput};
 
-/// Each is a node, and a cluster should have about 30 at most.
+/// Each is a node, with its own threads and links to all others.
 const DISKS_MAX: usize = 32;
 
 /// The default is one folder, ample memory and no etcd of its own.
@@ -21,6 +21,8 @@ pub struct MachineSettings {
     pub allows_shared_device: bool,
     /// `None`: it needs none.
     pub state_dir: Option<PathBuf>,
+    /// The absolute path of the directory for the nodes' indexes. `None`: each is in its data folder.
+    pub index_dir: Option<String>,
     /// For its budgets and caches.
     pub memory: Memory,
     /// Whether Holdfast runs the members of etcd.
@@ -90,6 +92,7 @@ impl MachineSettings {
             disks,
             allows_shared_device: input.allow_shared_device.unwrap_or(false),
             state_dir: has_state.then(|| input.state_dir.clone().unwrap_or_else(|| "holdfast-state".into())),
+            index_dir: index_dir(input)?,
             console_listen: None,
             warnings: Vec::new(),
             runs_etcd,
@@ -104,6 +107,26 @@ impl MachineSettings {
             is_from_folder: input.machine_folder.unwrap_or(false),
         })
     }
+}
+
+fn index_dir(input: &SettingsInput) -> Result<Option<String>, ConfigError> {
+    let Some(directory) = &input.index_dir else { return Ok(None) };
+    let is_alone = input.etcd.is_none() && input.registry_dir.is_none();
+    if is_alone || input.replication == Some(1) {
+        return Err(wrong(
+            "index-dir needs replicas on other machines: here the loss of its device would lose every object",
+        ));
+    }
+    let absolute = |path: &Path| std::path::absolute(path).ok();
+    let text = absolute(directory)
+        .and_then(|path| Some(path.components().collect::<PathBuf>().to_str()?.to_owned()));
+    let text = text.ok_or_else(|| wrong("index-dir is empty, or its path is not UTF-8"))?;
+    let mut folders =
+        input.data_dir.iter().chain(input.data_dirs.iter().flatten()).filter_map(|folder| absolute(folder));
+    if folders.any(|folder| Path::new(&text).starts_with(folder)) {
+        return Err(wrong("index-dir is inside a data folder: give a folder on another device"));
+    }
+    Ok(Some(text))
 }
 
 fn default_data_dirs(input: &SettingsInput) -> Vec<PathBuf> {
@@ -125,6 +148,7 @@ pub(super) fn anchor(it: &mut SettingsInput, folder: &Path) {
     let paths = [
         &mut it.data_dir,
         &mut it.state_dir,
+        &mut it.index_dir,
         &mut it.registry_dir,
         &mut it.etcd_ca,
         &mut it.etcd_cert,

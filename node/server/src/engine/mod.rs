@@ -353,6 +353,10 @@ impl Engine {
         self.cluster.peers.join(siblings, Arc::new(self.clone()))
     }
 
+    pub(crate) fn view(&self) -> Option<Arc<ClusterView>> {
+        self.cluster.view()
+    }
+
     pub(crate) fn roster(&self) -> &Roster {
         &self.cluster.roster
     }

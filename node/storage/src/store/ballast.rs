@@ -161,6 +161,10 @@ impl Disk for Ballast {
         Ok(self.0.disk.free()?.saturating_add(self.0.held.load(Ordering::Relaxed) * self.0.piece_bytes))
     }
 
+    fn with_same_key(&self, other: Arc<dyn Disk>) -> Arc<dyn Disk> {
+        self.0.disk.with_same_key(other)
+    }
+
     fn is_encrypted(&self) -> bool {
         self.0.disk.is_encrypted()
     }

@@ -505,8 +505,10 @@ impl<'a> Batch<'a> {
                     Change::Stored(placed) => Some(placed.entry(&frame).1.located(&frame, position)),
                     Change::Forgotten => None,
                 };
-                if held.as_ref().is_some_and(|entry| !format::says_deleted(&entry.head)) {
-                    shared.deleted_runs.lock().on_object(&key);
+                match held.as_ref().map(|entry| format::says_deleted(&entry.head)) {
+                    Some(true) => shared.live_runs.lock().on_tombstone(&key),
+                    Some(false) => shared.deleted_runs.lock().on_object(&key),
+                    None => {}
                 }
                 shared.expected.on_written(&key);
                 published.memtable.active.store(key.into(), held);

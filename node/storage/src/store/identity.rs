@@ -123,7 +123,7 @@ pub fn stored_level(disk: &dyn Disk) -> FeatureLevel {
 }
 
 /// The folder's node and recorded feature level. `None`: no store has used the folder.
-pub(crate) fn stored_node(disk: &dyn Disk) -> io::Result<Option<(NodeId, FeatureLevel)>> {
+pub fn stored_node(disk: &dyn Disk) -> io::Result<Option<(NodeId, FeatureLevel)>> {
     Ok(Identity::read(disk).map_err(io::Error::other)?.map(|identity| (identity.node, identity.level)))
 }
 

@@ -46,9 +46,9 @@ pub use aside::Holds;
 pub use error::{OpenError, StoreError};
 pub use format::{BODY_INSIDE_BYTES_MAX, FORMAT, FORMAT_NEWEST};
 pub use identity::IDENTITY_FILE;
-pub(crate) use identity::stored_node;
-pub use identity::{copy_identity, raise_level, stored_level};
+pub use identity::{copy_identity, raise_level, stored_level, stored_node};
 pub use index::base::is_guarded;
+pub use index::elsewhere::{INDEX_DIR_FILE, IndexDirs};
 pub use index::ranges::RangePage;
 pub use index::scan::{
     BallotPage, Checked, KeptPage, OutboxPage, SCAN_ENTRIES_MAX, ScanPage, ScanStart, Tombstone,
@@ -299,7 +299,7 @@ impl Store {
         until: OpId,
     ) -> Result<TombstonePage, StoreError> {
         self.shared.check()?;
-        scan::tombstones(&self.shared, partitions, after, until)
+        index::tombstone_scan::page(&self.shared, partitions, after, until)
     }
 
     /// The keys with events in their outbox, among up to `limit` keys from `from` on.
@@ -521,6 +521,16 @@ impl Store {
     /// Has the log checkpointed within a moment, unless a checkpoint is under way then.
     pub fn checkpoint_soon(&self) {
         self.shared.wants_checkpoint.store(true, Ordering::Relaxed);
+    }
+
+    /// The device that holds the index, unless that is the data folder's.
+    pub fn index_disk(&self) -> Option<&dyn Disk> {
+        self.shared.disk.index_disk()
+    }
+
+    /// The rows that searches for tombstones have read.
+    pub fn tombstone_scan_rows(&self) -> u64 {
+        self.shared.counters.tombstone_scan_rows.load(Ordering::Relaxed)
     }
 
     /// Counts damaged bytes that were found in files beside the store's own.

@@ -20,9 +20,9 @@ use crate::store::index::base::{Base, Meta};
 use crate::store::index::base_files::{BASE_FILE, BaseFiles};
 use crate::store::index::checkpoint::{Checkpointer, OnDamage};
 use crate::store::index::memtable::{Entry, Memtable};
-use crate::store::index::rebuild;
 use crate::store::index::released::Row;
 use crate::store::index::tally::{Counted, Tally};
+use crate::store::index::{elsewhere, rebuild};
 use crate::store::repair::mend::{begin_anew, mend};
 use crate::store::repair::{lost, unmended};
 use crate::store::wal::frame::{SEGMENT_HEADER_BYTES, WAL_FORMAT};
@@ -60,11 +60,24 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         }
         None => first_start(env, options)?,
     };
+    let placed = elsewhere::place(
+        &env.disk,
+        identity.node,
+        options.index_dir.as_deref(),
+        options.index_dirs.as_deref(),
+    )?;
+    let claim = Box::new((claim, placed.claim));
+    let env = &Env { disk: placed.disk, ..env.clone() };
+    let disk = &*env.disk;
     rebuild::recover(disk)?;
     let mut lost = lost::read(disk)?;
     let open_base = || -> Result<(Base, Meta), OpenError> {
         let base = Base::open(Arc::clone(&env.disk), BaseFiles::IN_USE, options)?;
         let meta = base.meta()?.ok_or_else(|| OpenError::Damaged(format!("{BASE_FILE} is empty")))?;
+        // Another device can go back in time by itself.
+        if placed.was_elsewhere && !is_log_complete(disk, meta.wal_first)? {
+            return Err(OpenError::Damaged(format!("{BASE_FILE} is older than the data folder")));
+        }
         Ok((base, meta))
     };
     let mut mends = options.mend || unmended::is_noted(disk)?;
@@ -215,6 +228,15 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     let checkpointer =
         Checkpointer::new(base, Arc::clone(&env.disk), Arc::clone(&shared), on_damage, meta.wal_first);
     Ok(Opened { node: identity.node, shared, wal, checkpointer, ballast })
+}
+
+/// Whether the log has every segment from `first` to its end.
+fn is_log_complete(disk: &dyn Disk, first: u64) -> io::Result<bool> {
+    Ok(segments(disk)?
+        .into_iter()
+        .filter(|number| *number >= first)
+        .zip(first..)
+        .all(|(is, wanted)| is == wanted))
 }
 
 /// Digests that are no other replica's, so that keys are compared. Those of only the records that can be read might be

@@ -49,6 +49,10 @@ pub struct StoreOptions {
     pub second_digest_key: DigestKey,
     /// Whether a folder that was used with a key opens with another one, or with none.
     pub accept_secrets_change: bool,
+    /// The directory that is to hold the index. `None`: the data folder does.
+    pub index_dir: Option<String>,
+    /// Opens that directory, and any other in which an earlier start has left the index.
+    pub index_dirs: Option<Arc<dyn super::IndexDirs>>,
 }
 
 impl StoreOptions {
@@ -68,6 +72,8 @@ impl StoreOptions {
             digest_key: DigestKey::default(),
             second_digest_key: DigestKey::default(),
             accept_secrets_change: false,
+            index_dir: None,
+            index_dirs: None,
         }
     }
 

@@ -2,7 +2,7 @@
 //! part of the disk stays free.
 
 /// What there is room for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub enum Room {
     /// Everything.
     #[default]

@@ -84,6 +84,8 @@ pub(super) struct Counters {
     pub(super) integrity_errors: Arc<AtomicU64>,
     pub(super) disk_full: AtomicU64,
     pub(super) reopenings: AtomicU64,
+    /// Rows that searches for tombstones have read.
+    pub(super) tombstone_scan_rows: AtomicU64,
 }
 
 /// Adds to a counter.
@@ -101,6 +103,7 @@ pub(super) struct Shared {
     pub(super) changed_segments: Mutex<BTreeSet<u64>>,
     pub(super) usage: UsageCounters,
     pub(super) deleted_runs: Mutex<crate::store::index::deleted_runs::DeletedRuns>,
+    pub(super) live_runs: Mutex<crate::store::index::live_runs::LiveRuns>,
     pub(super) expected: Expected,
     pub(super) room: watch::Sender<Room>,
     /// Bytes that were given back within redb's file and not taken again.
@@ -167,6 +170,7 @@ impl Shared {
             changed_segments: Mutex::default(),
             usage: UsageCounters::default(),
             deleted_runs: Default::default(),
+            live_runs: Mutex::default(),
             expected: Expected::default(),
             room: watch::Sender::new(Room::Enough),
             given_back: AtomicU64::new(given_back),
@@ -214,12 +218,22 @@ impl Shared {
         // What a disk does not tell, its errors will.
         let Ok(free) = self.disk.free() else { return true };
         let given_back = self.given_back.load(Ordering::Relaxed);
+        let index_free = self.disk.index_disk().and_then(|index| index.free().ok());
         let changed = self.room.send_if_modified(|room| {
-            let before = std::mem::replace(room, room.next(free, given_back, self.reserve_bytes));
+            let before = *room;
+            *room = match index_free {
+                None => before.next(free, given_back, self.reserve_bytes),
+                Some(index_free) => before.next(free, 0, self.reserve_bytes).max(before.next(
+                    index_free,
+                    given_back,
+                    self.reserve_bytes,
+                )),
+            };
             match (before, *room) {
                 (Room::Enough, Room::Short | Room::Scarce) => {
                     tracing::warn!(
                         free,
+                        index_free,
                         reserve = self.reserve_bytes,
                         "the disk is nearly full: refusing new objects until there is more free space"
                     );
@@ -235,7 +249,7 @@ impl Shared {
         if changed {
             self.pending.start();
         }
-        free >= self.reserve_bytes
+        free.min(index_free.unwrap_or(free)) >= self.reserve_bytes
     }
 
     /// Whether something is not checkpointed yet, or the disk is watched for room.

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod crash_disk;
+mod index_elsewhere;
 mod joined_uploads;
 mod sharded_uploads;
 mod slow_disk;
@@ -23,6 +24,7 @@ mod store_rules;
 mod store_slow_disk;
 mod store_usage;
 mod store_without_new_files;
+mod tombstone_search;
 mod uploads;
 
 /// `full` in `cargo xtask soak models`, and `short` in the gate.

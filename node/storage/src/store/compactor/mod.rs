@@ -172,7 +172,7 @@ impl Compactor {
             return Err(StoreError::DiskFull.into());
         }
         if rebuilds {
-            self.rebuild(free_bytes, head_bytes).await;
+            self.rebuild(super::index::elsewhere::index_free(&*shared.disk)?, head_bytes).await;
         }
         Ok(has_work)
     }

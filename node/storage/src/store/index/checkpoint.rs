@@ -328,7 +328,7 @@ impl Checkpointer {
     /// Returns the copy once it is complete.
     fn advance_rebuild(&mut self, free_bytes_min: u64) -> Result<Option<Rebuild>, CommitError> {
         self.rebuild_error.take().map_or(Ok(()), Err)?;
-        if self.disk.free()? < free_bytes_min {
+        if super::elsewhere::index_free(&*self.disk)? < free_bytes_min {
             return Err(CommitError::Full);
         }
         let rebuild = match &mut self.rebuild {

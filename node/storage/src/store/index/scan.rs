@@ -134,7 +134,7 @@ pub(in crate::store) fn page(shared: &Shared, span: &Span) -> Result<ScanPage, S
 }
 
 /// Rows that one call looks at most, of whatever partition they are: bounds the time that it takes.
-const ROWS_MAX: Limit = Limit::new("scanned rows", 4096, 8);
+pub(super) const ROWS_MAX: Limit = Limit::new("scanned rows", 4096, 8);
 
 /// Pages that one search for an object reads.
 const SKIPPED_PAGES_MAX: usize = 32;
@@ -231,34 +231,6 @@ pub struct TombstonePage {
     pub entries: Vec<Tombstone>,
     /// The key up to and with which it was looked; `None`: to the end.
     pub reached: Option<Bytes>,
-}
-
-pub(in crate::store) fn tombstones(
-    shared: &Shared,
-    partitions: &PartitionSet,
-    after: &[u8],
-    until: OpId,
-) -> Result<TombstonePage, StoreError> {
-    let start = if after.is_empty() { Vec::new() } else { [after, b"\0"].concat() };
-    let rows = merged(shared, &start, None, ROWS_MAX.get())?;
-    let reached = if rows.len() < ROWS_MAX.get() { None } else { rows.last().map(|(key, _)| key.clone()) };
-    let tombstone = |(key, row): (Bytes, Row)| {
-        if !partitions.contains(Partition::of_name(&key))
-            || !format::says_body(row.head(), format::Place::Inside)
-        {
-            return None;
-        }
-        // Damage is for those who want the record.
-        let (ballot, record) = format::decode_head(&key, row.head()).ok()?;
-        let newest = record.history.newest();
-        (record.object().is_none()
-            && record.versions.is_none()
-            && record.outbox.is_empty()
-            && newest <= until)
-            .then_some(())?;
-        Some(Tombstone { name: name_of(&key)?, ballot, newest })
-    };
-    Ok(TombstonePage { entries: rows.into_iter().filter_map(tombstone).collect(), reached })
 }
 
 /// The keys with events in their outbox, among consecutive ones.
@@ -405,13 +377,13 @@ pub(in crate::store) fn check_lost(
     }
 }
 
-enum Row {
+pub(super) enum Row {
     Memory(Entry),
     Stored(Bytes),
 }
 
 impl Row {
-    fn head(&self) -> &Bytes {
+    pub(super) fn head(&self) -> &Bytes {
         match self {
             Self::Memory(entry) => &entry.head,
             Self::Stored(head) => head,
@@ -429,7 +401,7 @@ impl Row {
 }
 
 /// The first `limit` rows in the order of their keys, newer sources over older ones.
-fn merged(
+pub(super) fn merged(
     shared: &Shared,
     start: &[u8],
     end: Option<&[u8]>,

@@ -62,7 +62,14 @@ pub(in crate::store) fn keep(disk: &dyn Disk, lost: &Lost, change: Change) -> io
 /// `garbage_bytes`: of the segments, which are kept as long as those files.
 pub(in crate::store) fn make_room(disk: &dyn Disk, garbage_bytes: u64) -> io::Result<()> {
     let aside = BaseFiles::SET_ASIDE;
-    if aside.is_there(disk)? && disk.free()? < disk.open(aside.base, false)?.len()? + garbage_bytes {
+    let lacks_space = || {
+        let index_bytes = disk.open(aside.base, false)?.len()?;
+        io::Result::Ok(match disk.index_disk() {
+            Some(index) => index.free()? < index_bytes || disk.free()? < garbage_bytes,
+            None => disk.free()? < index_bytes + garbage_bytes,
+        })
+    };
+    if aside.is_there(disk)? && lacks_space()? {
         tracing::warn!("removing the corrupt records file to free space for repair from other replicas");
         aside.remove(disk)?;
     }

@@ -42,7 +42,7 @@ pub(in crate::store) fn mend(
     meta: &Meta,
     earlier: Option<Lost>,
 ) -> Result<bool, OpenError> {
-    if disk.free()? < damaged.bytes()? {
+    if crate::store::index::elsewhere::index_free(&**disk)? < damaged.bytes()? {
         tracing::error!(
             "not enough free space to repair corrupt records: free some space and restart the node"
         );
