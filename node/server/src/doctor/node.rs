@@ -11,7 +11,12 @@ const USED_PERCENT_MAX: u64 = 85;
 pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
     let mut findings = Vec::from_iter(presence(node, now_unix_ms));
     let Some(report) = &node.report else { return findings };
-    findings.extend(space(node, report));
+    let index_space = index_space(node, report);
+    // The remedy for a full data disk does not help against a full index-dir.
+    let is_explained =
+        node.full && report.free_bytes / 2 > report.reserve_bytes.unwrap_or(0) && index_space.is_some();
+    findings.extend(space(node, report).filter(|_| !is_explained));
+    findings.extend(index_space);
     findings.extend(clock(node, report));
     let Some(details) = &node.details else { return findings };
     findings.extend(scrub(node, report, details));
@@ -106,6 +111,21 @@ fn space(node: &NodeStatus, report: &NodeReport) -> Option<Finding> {
     let percent = used_bytes.saturating_mul(100).checked_div(usable_bytes)?;
     (percent >= USED_PERCENT_MAX)
         .then(|| Finding::warning("space", format!("{} is {percent} % full", name_of(node)), remedy))
+}
+
+fn index_space(node: &NodeStatus, report: &NodeReport) -> Option<Finding> {
+    let free_bytes = report.index_free_bytes?;
+    let reserve_bytes = report.reserve_bytes?;
+    let remedy = "free some space there, or restart the machine with a larger index-dir or without one";
+    let problem = format!("the index-dir of {} has only {} MiB free", name_of(node), free_bytes >> 20);
+    if node.full && free_bytes / 2 < reserve_bytes {
+        return Some(Finding::critical(
+            "space",
+            format!("{problem}, so the node refuses new objects"),
+            remedy,
+        ));
+    }
+    (free_bytes / 2 < reserve_bytes).then(|| Finding::warning("space", problem, remedy))
 }
 
 fn clock(node: &NodeStatus, report: &NodeReport) -> Option<Finding> {
