@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
 
 import { assertPlanted, attempt, BUCKET, KEY, plant, QUICK, readable, secret, writeKeys } from "../encryption/folders.mjs";
@@ -199,6 +199,13 @@ describe("index-dir", { concurrency: true }, () => {
       assert(!existsSync(join(scope.folder, "copy")));
       await second.start();
       await cluster.untilHealthy();
+    });
+
+    await t.test("rebuilds an index that is deleted under its running node", async () => {
+      rmSync(join(third.ssd, dirname(indexFiles(third.ssd)[0])), { recursive: true });
+      await until("the node has a new index", () => readdirSync(third.ssd).filter((name) => existsSync(join(third.ssd, name, "heads.redb"))).length === 2);
+      await cluster.untilHealthy();
+      await cluster.assertReads(third);
     });
 
     await t.test("counts a machine as full while its index-dir is", async () => {

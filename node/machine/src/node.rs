@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use indicatif::DecimalBytes;
@@ -76,12 +76,18 @@ pub(crate) async fn run(
         settings.scrub_every = settings.scrub_rotating_every;
     }
     let settings = &settings;
+    let or_index = settings
+        .machine
+        .index_dir
+        .as_ref()
+        .map(|directory| format!(" or in {directory}"))
+        .unwrap_or_default();
     let capacity = capacity(settings)?;
     let registry = registry_store(settings, &env, &host)?;
     tokio::select! {
         never = crate::rewrap::follow(raw, &settings.data_dir, &host) => match never {},
         served = serve_on(host.clone(), env.clone(), registry, settings, capacity, stop) => served.map_err(|error| error.to_string()),
-        () = until_removed(&env) => Err(format!("the files in {folder} were deleted or moved, so this node stops: its writes would be lost")),
+        () = until_removed(&env) => Err(format!("the files in {folder}{or_index} were deleted or moved, so this node stops: its writes would be lost")),
     }
 }
 
@@ -132,15 +138,18 @@ fn check_standalone(settings: &Settings, disk: &dyn Disk) -> Result<(), String> 
 /// Writes to a deleted file succeed for as long as it is open.
 async fn until_removed(env: &Env) {
     let mut misses = None;
+    let node = Arc::new(OnceLock::new());
     // Twice, because a listing can miss a file that is being renamed.
     while misses < Some(2) {
-        let is_missing = node_env::on_disk(env, |disk| {
+        let node = node.clone();
+        let is_missing = node_env::on_disk(env, move |disk| {
             let lacks = |(folder, start): (&str, &str)| {
                 let is_found = |file: io::Result<String>| file.map_or(true, |file| file.starts_with(start));
                 disk.entries(folder).is_ok_and(|mut files| !files.any(is_found))
             };
             // A repair sets the index aside under a longer name.
-            let lacks_index = lacks(("", "heads.redb")) && lacks(("", node_server::store::INDEX_DIR_FILE));
+            let lacks_index =
+                crate::index_dir::lacks_index(disk, &node).unwrap_or_else(|| lacks(("", "heads.redb")));
             lacks_index || lacks(("", node_server::store::IDENTITY_FILE)) || lacks(("wal", ""))
         });
         misses = if is_missing.await { misses.map(|misses| misses + 1) } else { Some(0) };
