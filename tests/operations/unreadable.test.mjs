@@ -2,12 +2,13 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 
 import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
-import { forEachNumber, MIB, startServers } from "../harness/server.mjs";
+import { assertFails, forEachNumber, MIB, startAll, startServers, stopAll } from "../harness/server.mjs";
 import { untilInShards } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 
@@ -59,10 +60,37 @@ test("corrupt objects are named, and a new disk gets all others", async (t) => {
   assert.match(monitored, /unrepaired corruption/);
   assert.doesNotMatch(monitored, /bad 0/);
 
+  const gone = stuck.nodes.find((node) => !node.reachable).node_id;
+  await until("the old node's registration has ended", async () => (await status()).nodes.every((node) => node.reachable || !node.registered));
+  assertFails(await first.cli.attempt("cluster", "lost", gone, "--accept-loss"), /would change nothing.*delete or purge/, 2);
+
   await first.put(`b/${BAD_KEYS[0]}`, "restored");
   for (const key of BAD_KEYS.slice(1)) await first.cli.run("rm", `b/${key}`);
   await first.cli.run("cluster", "wait", "--nodes=3", "--timeout=3m");
   const isGone = ({ code }) => code !== "corruption" && code !== "move-stuck";
   await until("no finding is left", async () => (await status()).findings.every(isGone));
   assert.equal((await replaced.object("GET", `b/${BAD_KEYS[0]}`)).text, "restored");
+});
+
+test("a bucket that would keep a corrupt object says to purge it", async (t) => {
+  const servers = await startServers(Scope.of(t), 3);
+  const [first] = servers;
+  const body = randomBytes(3000);
+  await first.cli.run("bucket", "create", "b");
+  await first.cli.run("bucket", "set", "b", await first.cli.file("versioning = true"));
+  await first.put("b/bad", body);
+  await first.cli.run("cluster", "wait");
+  await stopAll(servers);
+  for (const { folder } of servers) {
+    for (const name of readdirSync(join(folder, "wal"))) {
+      const bytes = readFileSync(join(folder, "wal", name));
+      const at = bytes.indexOf(body);
+      if (at >= 0) writeFileSync(join(folder, "wal", name), bytes.fill(0, at + 100, at + 200));
+    }
+  }
+  await startAll(servers);
+
+  assertFails(await first.cli.attempt("rm", "b/bad"), /corrupt on every replica.*versions purge/);
+  await first.cli.run("versions", "purge", "b/bad", "--all");
+  await first.put("b/bad", "restored");
 });

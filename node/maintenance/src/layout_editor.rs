@@ -17,7 +17,7 @@ use crate::arrivals::{Arrivals, check_room};
 use crate::controller::LOOK_EVERY;
 use crate::members::{follow, new_member, refuse_zones};
 use crate::reporter::{Holdings, Reporter};
-use crate::survey::Survey;
+use crate::survey::{Moves, Survey};
 
 pub(crate) const NOT_ACCEPTED: Error = Error::new(
     Code::Unavailable,
@@ -202,11 +202,21 @@ impl LayoutEditor {
         }
         let known = Layout { nodes: with_registered(layout, &seen), ..layout.clone() };
         let heirs: Vec<NodeId> = there.into_iter().collect();
-        let caught_up = self.survey.moves(layout).await.caught_up;
+        let Moves { caught_up, stuck } = self.survey.moves(layout).await;
         let has_all = |node: NodeId, partition: Partition| {
             caught_up.get(&node).is_some_and(|partitions| partitions.contains(partition))
         };
         let (mut next, loss) = known.without(lost, &heirs, has_all);
+        let waits = |partition: &Partition| {
+            layout.partition(*partition).replicas.iter().any(|node| lost.contains(node))
+        };
+        let waiting = stuck.iter().filter(waits).count();
+        if waiting > 0 && next.partitions == layout.partitions {
+            return Err(Invalid::owned(format!(
+                "this would change nothing: every partition has a quorum, and {waiting} of them wait only for corrupt \
+                 objects. Restore, delete or purge the objects that `holdfast doctor` names"
+            )));
+        }
         // Unlike a node that is merely away, a drained one leaves the status in the end.
         for node in lost {
             next.nodes.entry(*node).and_modify(|member| member.leaving = Some(Leaving::Drained));

@@ -84,11 +84,19 @@ impl CopyReader {
             return Ok(());
         };
         let quorum = view.quorum(name.partition());
-        let others = quorum.voters().iter().filter(|node| **node != self.cluster.me);
+        let is_given_up = |node: &NodeId| {
+            let is_leaving = view.layout.nodes.get(node).is_some_and(|member| member.leaving.is_some());
+            is_leaving && !self.cluster.peers.links.is_healthy(*node)
+        };
+        let others = quorum.voters().iter().filter(|node| **node != self.cluster.me && !is_given_up(node));
         let are_corrupt = others.map(async |node| {
             let Some(link) = self.cluster.peers.links.get(*node) else { return false };
-            let reply = timeout_at(deadline, link.ask(read_of(quorum, name, true))).await;
-            matches!(reply, Ok(Ok(Reply::Error(error))) if error.code == Code::Integrity.name())
+            match timeout_at(deadline, link.ask(read_of(quorum, name, true))).await {
+                Ok(Ok(Reply::Error(error))) => error.code == Code::Integrity.name(),
+                // A new replica could not copy it.
+                Ok(Ok(Reply::Read(reply))) => matches!(copy_of(reply), Ok(None)),
+                _ => false,
+            }
         });
         let is_lost =
             own.version == version && join_all(are_corrupt).await.into_iter().all(|is_corrupt| is_corrupt);

@@ -28,6 +28,11 @@ use crate::router::{CROWDED, Done, Operation, Router, refused};
 const OUTBOX_WAIT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(10));
 const OUTBOX_FULL: &str =
     "too many webhook events of this key wait to be queued: retry later, and check `holdfast cluster status`";
+const CURRENT_IS_CORRUPT: Error = Error::new(
+    Code::Integrity,
+    "this bucket keeps replaced objects, and this one is corrupt on every replica: first remove it with `holdfast \
+     versions purge`",
+);
 
 /// Carries out changes of the keys that this node leads.
 pub(crate) struct Reviser {
@@ -192,7 +197,13 @@ impl Steps<'_> {
             return Ok(entry.clone());
         }
         let own = self.router.copies.own_copy(self.name, true).await.ok().flatten().map(|(_, record)| record);
-        let record = match own.filter(|own| own.version == entry.version && own.is_whole()) {
+        let own = own.filter(|own| own.version == entry.version && own.is_whole());
+        if own.is_none() {
+            let checked =
+                self.router.copies.check_some_copy_is_intact(self.name, entry.version, self.deadline);
+            checked.await.map_err(|_| CURRENT_IS_CORRUPT)?;
+        }
+        let record = match own {
             Some(own) => own,
             None => match self.resolve(self.name, true).await? {
                 Some(record) if record.version == entry.version => record,
@@ -277,7 +288,7 @@ impl Steps<'_> {
 
 /// Whatever became of a step, the change itself was not proposed.
 fn not_done(error: Error) -> Error {
-    if error.code == Code::Timeout {
+    if error.code == Code::Timeout || error == CURRENT_IS_CORRUPT {
         error
     } else {
         Error { code: Code::Unavailable, tombstone: None, ..error }

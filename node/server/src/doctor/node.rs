@@ -25,11 +25,11 @@ pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
         findings.push(Finding::warning(
             "move-stuck",
             format!(
-                "{} partitions cannot finish moving to {}, because some of their objects cannot be read",
+                "{} partitions cannot finish moving, because {} cannot read or copy some of their objects",
                 details.stuck_partitions,
                 name_of(node)
             ),
-            "if this lasts, restore or delete the objects that the findings of corruption name",
+            "restore, delete or purge the objects that the findings of corruption name: until then these partitions still count on the replica that they are leaving",
         ));
     }
     findings.extend(details.repair_holds.iter().map(|(zone, reason)| {
@@ -60,7 +60,7 @@ fn corruption(node: &NodeStatus, details: &NodeDetails) -> Option<Finding> {
     Some(Finding::critical(
         "corruption",
         problem,
-        "if this lasts, no replica is intact: the node's log names the objects, which you must restore or delete",
+        "start any node that is down. If this lasts, no replica is intact: the node's log names the objects, which you must restore or delete. Where versions or a trash keep them, use `holdfast versions purge`",
     ))
 }
 
