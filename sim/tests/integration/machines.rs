@@ -13,13 +13,15 @@ use tokio::time::Instant;
 const SECOND: Duration = Duration::from_secs(1);
 const MACHINES: usize = 3;
 const BUCKET: &str = "plain";
+const LIMITED: &str = "limited";
 const SAMPLES: usize = 9;
 
 /// The median numbers of packets between nodes.
 #[derive(Debug)]
 struct Packets {
     listing: usize,
-    usage: usize,
+    /// Beyond those of the put itself.
+    first_put_under_quota: usize,
     watched_second: usize,
     /// Beyond those of the put itself.
     watched_put: usize,
@@ -87,16 +89,23 @@ fn measure(seed: u64, trace: Trace, disks: usize) -> Packets {
     };
     let put_alone = median(&mut world, put_and_rest);
     let listing = median(&mut world, |world| assert_eq!(list(world, "n0", "").0, ["key"]));
-    let usage = median(&mut world, |world| {
-        world.call("c0", async |client| through(&client, "n0").usage(BUCKET, "").await.unwrap());
+    world.call("c0", async |client| client.raw().create_bucket(LIMITED, "quota = 1000000").await.unwrap());
+    let mut first_puts = [(); SAMPLES].map(|()| {
+        // The totals are too old by then. A put elsewhere refreshes the settings.
+        world.run_for(11 * SECOND);
+        put_and_rest(&mut world);
+        let put_limited = |world: &mut World| put(world, "n0", LIMITED, "key".to_owned());
+        world.peer_packets(put_limited).saturating_sub(world.peer_packets(put_limited))
     });
+    first_puts.sort_unstable();
+    let first_put_under_quota = first_puts[SAMPLES / 2];
     for node in world.nodes() {
         watch(&mut world, &node, "other/");
     }
     world.run_for(3 * SECOND);
     let watched_second = (0..20).map(|_| world.peer_packets(|world| world.run_for(SECOND))).min().unwrap();
     let watched_put = median(&mut world, put_and_rest) - put_alone;
-    Packets { listing, usage, watched_second, watched_put }
+    Packets { listing, first_put_under_quota, watched_second, watched_put }
 }
 
 #[test]
@@ -107,11 +116,51 @@ fn twelve_times_the_disks_send_at_most_twice_the_packets() {
         let many = measure(seed, trace, 12);
         let counts = format!("3 disks: {few:?}; 36 disks: {many:?}");
         println!("{counts}");
-        assert!(many.listing <= 2 * few.listing && many.usage <= 2 * few.usage, "{counts}");
+        assert!(many.listing <= 2 * few.listing, "{counts}");
+        assert!((1..=2 * few.first_put_under_quota).contains(&many.first_put_under_quota), "{counts}");
         assert!(many.watched_second <= 2 * few.watched_second, "{counts}");
         assert!(many.watched_put <= 2 * few.watched_put, "{counts}");
     });
 }
+
+scenario!(ten_times_the_watchers_send_no_more_packets, options(2), |world| {
+    world.wait_whole();
+    let [few, many] = [6, 54].map(|added| {
+        for number in 0..added {
+            watch(world, &format!("n{}", number % 6), "other/");
+        }
+        world.run_for(3 * SECOND);
+        median(world, |world| {
+            put(world, "n0", BUCKET, "key".to_owned());
+            world.run_for(SECOND / 8);
+        })
+    });
+    assert!(many <= few + few / 4, "{few} and {many}");
+});
+
+scenario!(ten_times_the_buckets_take_a_scrape_at_most_twice_the_packets, options(2), |world| {
+    world.wait_whole();
+    let [few, many] = [0..5, 5..50].map(|numbers| {
+        let buckets = numbers.end;
+        world.call("c0", async move |client| {
+            let create =
+                async |number| client.raw().create_bucket(&format!("bucket-{number}"), "").await.unwrap();
+            futures_util::future::join_all(numbers.map(create)).await;
+        });
+        median(world, |world| {
+            world.run_for(SECOND);
+            let scraped = world.call("c0", async |client| {
+                let head = http::Request::get("/metrics");
+                client.request("n0", head, Default::default(), SECOND).await.unwrap().into_body()
+            });
+            assert_eq!(
+                String::from_utf8_lossy(&scraped).matches("holdfast_bucket_objects{").count(),
+                buckets
+            );
+        })
+    });
+    assert!(many <= 2 * few, "{few} and {many}");
+});
 
 scenario!(a_listing_passes_large_folders_without_a_round_trip_for_each, options(1), |world| {
     const FOLDERS: usize = 20;
@@ -162,7 +211,6 @@ scenario!(a_skipped_range_is_not_taken_for_empty, options(1), |world| {
 });
 
 scenario!(a_hung_disk_holds_up_neither_watches_nor_quotas_nor_listings, options(2), |world| {
-    const LIMITED: &str = "limited";
     world.wait_whole();
     world.call("c0", async |client| client.raw().create_bucket(LIMITED, "quota = 1000000").await.unwrap());
     // The first subscriber's node polls for both, since its task is the first to wake.

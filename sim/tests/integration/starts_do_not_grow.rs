@@ -49,6 +49,21 @@ scenario!(a_start_opens_and_lists_as_much_with_100_objects_as_with_10, options(E
     assert_eq!(lookups_of_a_start(world), with_10);
 });
 
+scenario!(a_start_opens_and_lists_as_much_with_1000_keys_as_with_100, options(EXPIRY), |world| {
+    world.wait_whole();
+    let [few, many] = [0..100, 100..1000].map(|numbers| {
+        world.call("c0", async move |client| {
+            for number in numbers {
+                client.raw().put("small", &number.to_string(), "", Default::default()).await.unwrap();
+            }
+        });
+        world.run_for(SHARDED_WITHIN);
+        lookups_of_a_start(world);
+        lookups_of_a_start(world)
+    });
+    assert_eq!(many, few);
+});
+
 scenario!(deleted_files_are_freed_after_a_power_loss, options(EXPIRY), |world| {
     world.wait_whole();
     put(world, 0..3);

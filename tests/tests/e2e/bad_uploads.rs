@@ -65,12 +65,7 @@ fn assert_refused<T>(answer: Result<T, Status>, code: &Code, says: &str) {
 
 /// Of all nodes.
 fn files(cluster: &Cluster) -> Vec<PathBuf> {
-    let files = cluster.nodes.iter().flat_map(|node| {
-        let data = &node.options().data;
-        // Without the directory, which changes.
-        Vec::from_iter(upload_files::all(data).iter().map(|file| data.join(file.file_name().unwrap())))
-    });
-    files.collect()
+    cluster.nodes.iter().flat_map(|node| upload_files::all(&node.options().data)).collect()
 }
 
 async fn files_become(cluster: &Cluster, count: usize) {

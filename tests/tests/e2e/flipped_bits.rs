@@ -68,7 +68,9 @@ fn flipped_bits_are_never_served_and_all_are_mended() {
             assert!(answer.status == 200 && answer.body == *body, "{number}: {}", answer.status);
         }
         let limit = Instant::now() + MENDED_WITHIN;
-        let is_same = || uploads.iter().zip(&before).all(|(path, before)| fs::read(path).unwrap() == *before);
+        let is_same = || {
+            uploads.iter().zip(&before).all(|(path, before)| fs::read(path).is_ok_and(|now| now == *before))
+        };
         while data.join("lost.json").exists() || !is_same() {
             assert!(Instant::now() < limit, "{}", cluster.nodes[damaged].output());
             sleep(Duration::from_millis(200));

@@ -80,16 +80,17 @@ fn stages(status: &ScrubStatus) -> Vec<ScrubStage> {
     status.nodes.iter().map(|node| node.stage).collect()
 }
 
-/// Stores one large object, and answers its file, which has one name on all nodes.
+/// Stores one large object, and answers its file's name, which is the same on all nodes.
 fn put_large(world: &mut World) -> String {
     world.wait_whole();
     world.call("c0", async |client| client.put("large", Condition::Always, LARGE_BYTES).await.unwrap());
     world.run_for(Duration::from_secs(1));
-    harm::files(&world.disk("n0")).remove(0)
+    world.disk("n0").upload_files().into_keys().next().unwrap()
 }
 
 fn flip(world: &mut World, node: &str, file: &str) {
-    world.disk(node).edit(file, |bytes| bytes[100] ^= 1);
+    let disk = world.disk(node);
+    disk.edit(&disk.upload_path(file), |bytes| bytes[100] ^= 1);
 }
 
 // Writes that go on keep a short log from being checkpointed, and digests from being the same.
@@ -157,7 +158,11 @@ scenario!(a_scrub_reads_the_file_of_a_record_that_it_has_had_to_fetch, options()
 
 // Readers are given what the system has in memory, and notice nothing.
 scenario!(a_scrub_reads_the_disk_and_not_the_page_cache, options(), |world| {
-    let (file, disk) = (put_large(world), world.disk("n1"));
+    let name = put_large(world);
+    // Until it is in its shard.
+    world.run_for(Duration::from_secs(15));
+    let disk = world.disk("n1");
+    let file = disk.upload_path(&name);
     let sound = disk.durable(&file).unwrap();
     // In each chunk, in the hash of each, in the root, and in what says whose they are.
     for at in [0, LARGE_BYTES - 1, LARGE_BYTES, LARGE_BYTES + 32, LARGE_BYTES + 64, sound.len() - 1] {
