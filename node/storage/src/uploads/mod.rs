@@ -268,7 +268,8 @@ impl Uploads {
         if self.folder.is_durable(number) {
             return Ok(());
         }
-        let (disk, folder) = (self.places.disk.clone(), self.folder.clone());
+        let disk = self.places.disk.clone();
+        let folder = self.folder.clone();
         self.perform(move || folder.sync(&*disk, number)).await
     }
 
@@ -279,7 +280,9 @@ impl Uploads {
 
     /// Reads a chunk of a sealed upload, and makes sure that it is the object's.
     pub async fn read(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
-        let (places, body, checksums) = (self.places.clone(), body.clone(), self.checksums.clone());
+        let places = self.places.clone();
+        let body = body.clone();
+        let checksums = self.checksums.clone();
         self.perform(move || {
             let open = || files::open(&places, body.upload);
             // The links of an upload that is removed meanwhile are missing, but not corrupt.
@@ -290,7 +293,8 @@ impl Uploads {
 
     /// The same, though the system may have it in memory still, and by its hash alone.
     pub async fn read_from_disk(&self, body: &LargeBody, index: u64) -> Result<Proved, UploadError> {
-        let (places, body) = (self.places.clone(), body.clone());
+        let places = self.places.clone();
+        let body = body.clone();
         self.perform(move || read_proved(&*files::open(&places, body.upload)?, &body, index, None)).await
     }
 
@@ -311,7 +315,8 @@ impl Uploads {
     /// [`UploadError::Absent`] also where the file is only a part, which nothing says whose it is: one that was being
     /// restored when the node ended.
     pub async fn mend(&self, body: &LargeBody, index: u64, good: Proved) -> Result<(), UploadError> {
-        let (places, body) = (self.places.clone(), body.clone());
+        let places = self.places.clone();
+        let body = body.clone();
         self.perform(move || {
             let file = match files::open(&places, body.upload) {
                 Err(UploadError::Damaged(_)) => return Err(UploadError::Absent),
@@ -331,7 +336,8 @@ impl Uploads {
 
     /// Writes anew what a sealed upload's file says of its owner, where some of it is damaged. Whether it was.
     pub async fn mend_end(&self, body: &LargeBody) -> Result<bool, UploadError> {
-        let (places, body) = (self.places.clone(), body.clone());
+        let places = self.places.clone();
+        let body = body.clone();
         self.perform(move || {
             let file = match files::open(&places, body.upload) {
                 // The bytes are missing too, and come first.
