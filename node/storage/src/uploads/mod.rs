@@ -17,6 +17,7 @@ mod folder;
 mod footer;
 mod join;
 mod places;
+mod seal;
 mod shards;
 mod stored;
 mod syncs;
@@ -29,21 +30,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use futures_util::future::join;
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::UploadId;
-use holdfast_core::upload::{Chunk, ChunkRule, Incomplete, OBJECT_BYTES_MAX};
+use holdfast_core::upload::{Chunk, ChunkRule, OBJECT_BYTES_MAX};
 use node_env::{Blocking, DiskFile, Env, real, settle, tasks};
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore, oneshot};
 
-use crate::disk::{is_out_of_files, write_again};
+use crate::disk::is_out_of_files;
 use checksums::Checksums;
 use contents::Contents;
 use folder::Folder;
 use places::Places;
 use shards::Shards;
-use stored::{read_proved, read_range, tree_of, whole_body};
+use stored::{read_proved, read_range, whole_body};
 use syncs::Syncs;
 
 pub use crate::large_body::{LargeBody, Proved};
@@ -60,8 +60,6 @@ const UPLOADS_MAX: usize = 1024;
 const SOON_HASHED_CHUNKS: usize = 16;
 /// Chunks that are read or written at a time; more wait for their turn. Half of the runtime's threads for such work.
 const TURNS: usize = 8;
-/// Bytes that are written again in one turn.
-const WRITTEN_AGAIN: usize = 64 << 20;
 
 /// All uploads on this node's disk. Cheap to clone.
 #[derive(Clone)]
@@ -186,91 +184,6 @@ impl Uploads {
     /// Whether a chunk may be here all the same, as zeros: only the object's hash tells.
     pub async fn is_doubtful(&self, id: UploadId, index: u64) -> bool {
         self.coming(id, false).await.is_ok_and(|upload| upload.contents.lock().is_doubtful(index))
-    }
-
-    /// Makes an upload durable, as a large object's bytes. Again does nothing.
-    pub async fn seal(&self, body: &LargeBody) -> Result<(), UploadError> {
-        let upload = self.coming(body.upload, false).await?;
-        let check = |is: &LargeBody| match is {
-            is if is == body => Ok(()),
-            is if is.name != body.name => Err(UploadError::Taken),
-            // An unsealed replica names the same chunk. It is never `Missing` here, because no chunk can be added.
-            is if is.size != body.size => {
-                let first_different = is.size.min(body.size) / CHUNK_BYTES;
-                Err(UploadError::Incomplete(Incomplete::Size(first_different)))
-            }
-            _ => Err(UploadError::Mismatch),
-        };
-        upload.found.as_ref().map_or(Ok(()), check)?;
-        let footer = Footer { owner: body.name.clone(), size: body.size };
-        let work = async || self.write_end(&upload, &footer, body.hash).await.map(|()| body.clone());
-        check(upload.sealed.get_or_try_init(work).await?)
-    }
-
-    async fn write_end(&self, upload: &Arc<Upload>, footer: &Footer, hash: Hash) -> Result<(), UploadError> {
-        let tree = upload.contents.lock().settle(footer.size).map_err(UploadError::Incomplete)?;
-        let written = self.write_settled(upload, footer, hash, tree).await;
-        written.map_err(|error| {
-            let mut contents = upload.contents.lock();
-            contents.unsettle();
-            match contents.suspects(footer.size) {
-                suspects if error == UploadError::Mismatch && !suspects.is_empty() => {
-                    UploadError::Incomplete(Incomplete::Missing(suspects))
-                }
-                _ => error,
-            }
-        })
-    }
-
-    async fn write_settled(
-        &self,
-        upload: &Arc<Upload>,
-        footer: &Footer,
-        hash: Hash,
-        chunks: Vec<Hash>,
-    ) -> Result<(), UploadError> {
-        let (size, read) = (footer.size, upload.clone());
-        let tree = self.perform(move || tree_of(&*read.file, size, chunks)).await?;
-        if tree.last() != Some(&hash) {
-            return Err(UploadError::Mismatch);
-        }
-        // After a sync that failed the kernel takes what it read back for clean, and another sync would not write it. In
-        // parts, since others wait for a turn.
-        let found = upload.found_bytes.min(size);
-        for at in (0..found).step_by(WRITTEN_AGAIN) {
-            let (upload, end) = (upload.clone(), found.min(at + WRITTEN_AGAIN as u64));
-            self.perform(move || Ok(write_again(&*upload.file, at..end)?)).await?;
-        }
-        let end = footer.encode(&tree);
-        let written = upload.clone();
-        self.perform(move || {
-            written.file.set_len(size)?;
-            Ok(written.file.write_at(size, &end)?)
-        })
-        .await?;
-        let (number, upload, folder) = (upload.number, upload.clone(), self.folder.clone());
-        let synced = self.perform(move || {
-            let _alone = upload.syncs.alone();
-            folder.check()?;
-            upload.syncs.sync(&*upload.file).map_err(|error| folder.on_failed(&error))
-        });
-        // Both to their ends: an error of one must not hide that of the other.
-        let (synced, named) = join(synced, self.sync_name(number)).await;
-        synced.and(named)
-    }
-
-    /// Makes the name of an upload's file durable.
-    async fn sync_name(&self, number: u64) -> Result<(), UploadError> {
-        if self.folder.is_durable(number) {
-            return Ok(());
-        }
-        let _turn = self.folder.queue.lock().await;
-        if self.folder.is_durable(number) {
-            return Ok(());
-        }
-        let disk = self.places.disk.clone();
-        let folder = self.folder.clone();
-        self.perform(move || folder.sync(&*disk, number)).await
     }
 
     /// A record names it now: it no longer comes in.
