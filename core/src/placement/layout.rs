@@ -26,6 +26,15 @@ pub enum Leaving {
     Drained,
     /// It is away for too long. Once it is back it counts again.
     Away,
+    /// An operator has declared its disk gone for good. It counts as drained, and no corrupt object waits for its copy.
+    Lost,
+}
+
+impl Member {
+    /// Whether an operator has taken it out of the cluster, as drained or as lost.
+    pub fn is_removed(&self) -> bool {
+        matches!(self.leaving, Some(Leaving::Drained | Leaving::Lost))
+    }
 }
 
 /// One partition's place.

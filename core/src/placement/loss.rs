@@ -66,6 +66,24 @@ impl Layout {
         }
         (next, loss)
     }
+
+    /// Whether an operator has declared this node lost.
+    pub fn is_lost(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|member| member.leaving == Some(Leaving::Lost))
+    }
+
+    /// Whether a body of this partition cannot be restored: each voter has said that it `lacks` an intact copy, or is lost.
+    /// A voter that is merely absent may return with the last good copy.
+    pub fn is_unrecoverable(&self, partition: Partition, lacks: impl Fn(NodeId) -> bool) -> bool {
+        let place = self.partition(partition);
+        place.replicas.iter().chain(place.goal()).all(|node| lacks(*node) || self.is_lost(*node))
+    }
+
+    /// Whether this partition's move may end without its unrecoverable bodies. A bad sector can be readable again later, so
+    /// a leaving node keeps its copy unless the move must replace a lost replica.
+    pub fn gives_up_unrecoverable(&self, partition: Partition) -> bool {
+        self.partition(partition).replicas.iter().any(|node| self.is_lost(*node))
+    }
 }
 
 impl PartitionLayout {
@@ -120,6 +138,21 @@ mod tests {
         assert_eq!(loss, Loss::default());
         assert_eq!(next.partitions, layout.partitions);
         assert_eq!(next.nodes[&NodeId(2)].leaving, Some(Leaving::Away), "it is not waited for");
+    }
+
+    #[test]
+    fn only_a_lost_node_is_not_waited_for_with_a_corrupt_body() {
+        let mut layout = alike(layout(4, 3), &[1, 2, 3], Some(&[1, 2, 4]));
+        let partition = Partition::all().next().unwrap();
+        let but_for = |silent: &'static [u128]| move |node: NodeId| !silent.contains(&node.0);
+        for leaving in [None, Some(Leaving::Away), Some(Leaving::Drained), Some(Leaving::Lost)] {
+            layout.nodes.get_mut(&NodeId(3)).unwrap().leaving = leaving;
+            let is_lost = leaving == Some(Leaving::Lost);
+            assert!(layout.is_unrecoverable(partition, but_for(&[])));
+            assert_eq!(layout.is_unrecoverable(partition, but_for(&[3])), is_lost);
+            assert!(!layout.is_unrecoverable(partition, but_for(&[3, 4])), "a next replica may have a copy");
+            assert_eq!(layout.gives_up_unrecoverable(partition), is_lost);
+        }
     }
 
     #[test]

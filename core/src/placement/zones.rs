@@ -4,7 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{Layout, Leaving, Member};
+use super::{Layout, Member};
 use crate::ids::NodeId;
 
 /// How close together a partition's copies lie, where they are spread as well as the nodes allow.
@@ -68,7 +68,7 @@ pub fn keep_zones_apart(
         new.is_worse_than(old)
     };
     // As it is now, and once those are back that are away.
-    if !is_worse(stays) && !is_worse(|member| member.leaving != Some(Leaving::Drained)) {
+    if !is_worse(stays) && !is_worse(|member| !member.is_removed()) {
         return Vec::new();
     }
     *nodes = kept;
@@ -78,6 +78,7 @@ pub fn keep_zones_apart(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::placement::Leaving;
     use crate::placement::first_layout;
 
     /// A letter for each node: its zone. A capital one is away.

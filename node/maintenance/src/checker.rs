@@ -9,7 +9,7 @@ use futures_util::future::{join, join_all};
 use holdfast_core::error::Error;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::placement::{ClockSpan, Leaving};
+use holdfast_core::placement::ClockSpan;
 use holdfast_core::versions::SKEW_MS_MAX;
 use holdfast_proto::v1;
 use node_cluster::{Cluster, ClusterView, PeerReports, no_layout};
@@ -130,7 +130,12 @@ impl Evidence {
         self.name(self.missing(), "down");
         self.result.obstacles.extend(needless_risk(&view));
         // So that a rolling upgrade can wait, an older node is believed as before.
-        let complete = self.partitions(|reply| reply.confirmed.as_deref().or(Some(&reply.complete)));
+        let mut complete = self.partitions(|reply| reply.confirmed.as_deref().or(Some(&reply.complete)));
+        // An unrecoverable object is no reason to keep a node running, but its partition is not healthy.
+        let intact = self.partitions(|reply| Some(&reply.complete));
+        for (node, partitions) in &mut complete {
+            *partitions = &*partitions & &intact.get(node).cloned().unwrap_or_default();
+        }
         let lacking =
             view.layout.held().into_iter().fold(PartitionSet::default(), |lacking, (node, held)| {
                 &lacking | &(&held - &complete.get(&node).cloned().unwrap_or_default())
@@ -197,8 +202,7 @@ impl Evidence {
 
     /// The members that do not answer, unless an operator has drained them.
     fn missing(&self) -> BTreeSet<NodeId> {
-        let members =
-            self.view.layout.nodes.iter().filter(|(_, member)| member.leaving != Some(Leaving::Drained));
+        let members = self.view.layout.nodes.iter().filter(|(_, member)| !member.is_removed());
         members.map(|(node, _)| *node).filter(|node| !self.replies.contains_key(node)).collect()
     }
 

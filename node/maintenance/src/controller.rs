@@ -267,8 +267,7 @@ fn members(
         } else if member.leaving.is_some()
             && !layout.partitions.iter().any(|place| place.counts_on(*id))
             && (successors.contains_key(id)
-                || member.leaving == Some(Leaving::Drained)
-                    && presence.is_so_for(*id, false, patience.out_after, due))
+                || member.is_removed() && presence.is_so_for(*id, false, patience.out_after, due))
         {
             // Not before: one that was drained and starts again must not be given anything. A dead one stays until an
             // operator has replaced or drained it.

@@ -117,7 +117,11 @@ impl LayoutEditor {
         for (ids, leaving) in [(&change.drain, Some(Leaving::Drained)), (&change.undrain, None)] {
             for id in ids {
                 let id = id.parse::<NodeId>()?;
-                nodes.get_mut(&id).ok_or_else(|| no_such_node(id))?.leaving = leaving;
+                let member = nodes.get_mut(&id).ok_or_else(|| no_such_node(id))?;
+                // Draining a machine must not take back the loss of one of its disks.
+                if leaving.is_none() || !member.is_removed() {
+                    member.leaving = leaving;
+                }
             }
         }
         let replication = match change.replication {
@@ -202,24 +206,14 @@ impl LayoutEditor {
         }
         let known = Layout { nodes: with_registered(layout, &seen), ..layout.clone() };
         let heirs: Vec<NodeId> = there.into_iter().collect();
-        let Moves { caught_up, stuck } = self.survey.moves(layout).await;
+        let Moves { caught_up, .. } = self.survey.moves(layout).await;
         let has_all = |node: NodeId, partition: Partition| {
             caught_up.get(&node).is_some_and(|partitions| partitions.contains(partition))
         };
         let (mut next, loss) = known.without(lost, &heirs, has_all);
-        let waits = |partition: &Partition| {
-            layout.partition(*partition).replicas.iter().any(|node| lost.contains(node))
-        };
-        let waiting = stuck.iter().filter(waits).count();
-        if waiting > 0 && next.partitions == layout.partitions {
-            return Err(Invalid::owned(format!(
-                "this would change nothing: every partition has a quorum, and {waiting} of them wait only for corrupt \
-                 objects. Restore, delete or purge the objects that `holdfast doctor` names"
-            )));
-        }
-        // Unlike a node that is merely away, a drained one leaves the status in the end.
+        // Unlike a node that is merely away, a lost one leaves the status in the end.
         for node in lost {
-            next.nodes.entry(*node).and_modify(|member| member.leaving = Some(Leaving::Drained));
+            next.nodes.entry(*node).and_modify(|member| member.leaving = Some(Leaving::Lost));
         }
         next.version += u64::from(next != *layout);
         Ok((next, loss))

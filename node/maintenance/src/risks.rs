@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::ids::NodeId;
-use holdfast_core::placement::{IndexSharing, Layout, Leaving, Member, Risk, Space};
+use holdfast_core::placement::{IndexSharing, Layout, Member, Risk, Space};
 use holdfast_proto::v1;
 use node_cluster::ClusterView;
 
@@ -91,7 +91,7 @@ pub(crate) fn exposed_by_indexes(
 pub(crate) fn needless_risk(view: &ClusterView) -> Option<String> {
     let layout = &view.layout;
     let check = |loss: &str, domain_of: &dyn Fn(NodeId) -> Option<String>| {
-        let members = layout.nodes.iter().filter(|(_, member)| member.leaving != Some(Leaving::Drained));
+        let members = layout.nodes.iter().filter(|(_, member)| !member.is_removed());
         let domains = BTreeSet::from_iter(members.filter_map(|(node, _)| domain_of(*node))).len();
         let partitions = layout.placements().risk(domain_of, |_| true).partitions;
         ((3..=domains).contains(&layout.replication.into()) && partitions > 0).then(|| {

@@ -268,7 +268,7 @@ fn name_folders(nodes: &mut [v1::NodeStatus]) {
 
 fn leaving(layout: &Layout, id: NodeId) -> &'static str {
     match layout.nodes.get(&id).and_then(|member| member.leaving) {
-        Some(Leaving::Drained) => "drained",
+        Some(Leaving::Drained | Leaving::Lost) => "drained",
         Some(Leaving::Away) => "away",
         None => "",
     }

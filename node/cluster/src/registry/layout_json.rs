@@ -16,7 +16,8 @@
 //!
 //! A node is named once in full; partitions use a short label, the beginning of its id. 1024 partitions with three
 //! replicas take 65 to 75 KiB, far below etcd's 1.5 MiB. A node that is to hold nothing says why: `"leaving":"drained"`
-//! or `"away"`. A partition that waits for its turn to move has `"queued"` in place of `"next"`.
+//! or `"away"`. A lost node is drained, as releases up to 0.3.0 read it, and has `"lost":true`.
+//! A partition that waits for its turn to move has `"queued"` in place of `"next"`.
 //! While nothing is to move, `"paused":true` stands beside the replication.
 
 use std::borrow::Cow;
@@ -63,6 +64,8 @@ struct MemberJson {
     capacity: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     leaving: Option<LeavingJson>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    lost: bool,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -110,7 +113,7 @@ fn other_format(what: &str, found: u32, known: u32) -> Invalid {
 impl From<Leaving> for LeavingJson {
     fn from(leaving: Leaving) -> Self {
         match leaving {
-            Leaving::Drained => Self::Drained,
+            Leaving::Drained | Leaving::Lost => Self::Drained,
             Leaving::Away => Self::Away,
         }
     }
@@ -144,6 +147,7 @@ pub fn encode_layout(layout: &Layout) -> Result<String, Invalid> {
             zone: member.zone.clone(),
             capacity: member.capacity,
             leaving: member.leaving.map(LeavingJson::from),
+            lost: member.leaving == Some(Leaving::Lost),
         };
         let comma = if index + 1 < layout.nodes.len() { "," } else { "" };
         writeln!(text, "\"{}\":{}{comma}", labels[id], line(&json)).expect("a String takes all");
@@ -189,17 +193,8 @@ pub fn decode_layout(json: &str) -> Result<Layout, Invalid> {
     let mut by_label = BTreeMap::new();
     for (label, member) in json.nodes {
         let id: NodeId = member.id.parse()?;
-        if nodes
-            .insert(
-                id,
-                Member {
-                    zone: member.zone,
-                    capacity: member.capacity,
-                    leaving: member.leaving.map(Leaving::from),
-                },
-            )
-            .is_some()
-        {
+        let leaving = if member.lost { Some(Leaving::Lost) } else { member.leaving.map(Leaving::from) };
+        if nodes.insert(id, Member { zone: member.zone, capacity: member.capacity, leaving }).is_some() {
             return Err(Invalid::owned(format!("the layout names node {id} twice")));
         }
         by_label.insert(label, id);
