@@ -528,6 +528,6 @@ fn answer(shared: &Shared, frame: &Bytes, outcome: Outcome) -> Result<ReplicaAns
 
         Outcome::HoldsNew { key, placed, with_body } => (key, placed.entry(frame).1, with_body),
     };
-    let record = shared.counted(format::decode_entry(&key, &entry, with_body))?;
+    let record = shared.decode_logged(&key, &entry, with_body)?;
     Ok(ReplicaAnswer::Learned(Some((entry.ballot, Arc::new(record)))))
 }

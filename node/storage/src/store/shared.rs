@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::record::Record;
 use holdfast_core::register::{Digest, DigestKey, Lost, Purge};
 use holdfast_core::sometimes;
 use holdfast_core::term::Term;
@@ -347,7 +348,23 @@ impl Shared {
 
     fn decoded(&self, key: &[u8], held: Held, with_body: bool) -> Holds {
         let Some(entry) = held else { return Ok(None) };
-        Ok(Some((entry.ballot, self.counted(format::decode_entry(key, &entry, with_body))?)))
+        Ok(Some((entry.ballot, self.decode_logged(key, &entry, with_body)?)))
+    }
+
+    /// Decodes an entry that is not checkpointed yet. A body that does not match an intact head is the placeholder of an
+    /// unrecoverable one, and no damage to the index.
+    pub(super) fn decode_logged(
+        &self,
+        key: &[u8],
+        entry: &Entry,
+        with_body: bool,
+    ) -> Result<Record, StoreError> {
+        match (format::decode_entry(key, entry, with_body), entry.location) {
+            (Err(_), Some(location)) if format::decode_entry(key, entry, false).is_ok() => {
+                Err(self.bodies.on_mismatch(key, location))
+            }
+            (decoded, _) => self.counted(decoded),
+        }
     }
 
     /// Reads from a snapshot, and again from its successor as often as redb's file was opened anew meanwhile: after

@@ -148,7 +148,12 @@ impl Store {
         }
     }
 
-    /// Signals changes of either.
+    /// Whether a suspect segment may have corrupt bodies that are not known yet.
+    pub fn has_unverified_bodies(&self) -> bool {
+        !self.shared.bodies.damage.state.lock().unverified.is_empty()
+    }
+
+    /// Signals changes of the corrupt bodies and the suspect segments.
     pub fn watch_corrupt_bodies(&self) -> watch::Receiver<()> {
         self.shared.bodies.damage.changed.subscribe()
     }

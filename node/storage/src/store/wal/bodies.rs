@@ -94,6 +94,11 @@ impl Bodies {
         read.map_err(|error| self.on_unreadable(key, location, &error))
     }
 
+    /// Records a body that was read, and does not match its head.
+    pub(in crate::store) fn on_mismatch(&self, key: &[u8], location: Location) -> StoreError {
+        self.on_unreadable(key, location, &mismatch())
+    }
+
     fn on_unreadable(&self, key: &[u8], location: Location, error: &io::Error) -> StoreError {
         if is_out_of_files(error) {
             return StoreError::Overloaded;
