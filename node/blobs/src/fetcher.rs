@@ -11,6 +11,7 @@ use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash};
 use holdfast_core::ids::NodeId;
 use holdfast_core::register::Quorum;
 use holdfast_core::sometimes;
+use holdfast_core::term::ConfigVersion;
 use holdfast_proto::convert::hash_from_slice;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
@@ -42,6 +43,15 @@ pub(crate) struct Lacks {
     is_any_silent: bool,
 }
 
+/// Why no other replica has sent a body or a chunk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum NotFetched {
+    /// Another attempt may succeed.
+    ForNow,
+    /// A voter of this config has a corrupt copy, and none can have an intact one.
+    Unrecoverable(ConfigVersion),
+}
+
 /// Fetches and verifies chunks.
 pub(crate) struct ChunkFetcher {
     pub(crate) cluster: Arc<Cluster>,
@@ -67,26 +77,28 @@ impl ChunkFetcher {
         index: u64,
         needs_proof: bool,
         patience: Duration,
-    ) -> Option<Proved> {
+    ) -> Result<Proved, NotFetched> {
         let begun = Instant::now();
         let is_good = |chunk: &Proved| !needs_proof && chunk.proof.is_empty() || body.is_proved(index, chunk);
         loop {
-            let view = self.cluster.view()?;
-            let order = self.chunk_order(&view, view.quorum(body.name.partition()));
-            match self
-                .chunk_from(
-                    &|node, ask| self.ask_peer(node, ask),
-                    order,
-                    body,
-                    index,
-                    is_good,
-                    begun + FETCH_TIME,
-                )
-                .await
-            {
-                Ok(chunk) => return Some(chunk),
-                Err(Lacks { is_any_silent: true, .. }) if begun.elapsed() < patience => {}
-                Err(_) => return None,
+            let view = self.cluster.view().ok_or(NotFetched::ForNow)?;
+            let partition = body.name.partition();
+            let quorum = view.quorum(partition);
+            let mut order = self.chunk_order(&view, quorum);
+            order.retain(|node| !view.layout.is_lost(*node) || self.cluster.peers.links.is_healthy(*node));
+            let ask = |node, ask| self.ask_peer(node, ask);
+            let lacks = match self.chunk_from(&ask, order, body, index, is_good, begun + FETCH_TIME).await {
+                Ok(chunk) => return Ok(chunk),
+                Err(lacks) => lacks,
+            };
+            let has_none = |node| {
+                node == self.cluster.me || lacks.nodes.contains(&node) || lacks.corrupt.contains(&node)
+            };
+            if !lacks.corrupt.is_empty() && view.layout.is_unrecoverable(partition, has_none) {
+                return Err(NotFetched::Unrecoverable(quorum.config()));
+            }
+            if !lacks.is_any_silent || begun.elapsed() >= patience {
+                return Err(NotFetched::ForNow);
             }
             // A connection may only be coming up.
             sleep(RETRY_PAUSE).await;

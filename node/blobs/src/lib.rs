@@ -1,8 +1,8 @@
 //! The bytes of large objects, behind [`Blobs`]. No other crate knows that they are replicated files.
 //!
 //! Each module uses only those after it: `replicator` asks a quorum, `server` answers
-//! as one replica, `repair` replaces damaged chunks, `sealer` makes uploads durable, `fetcher` reads from peers,
-//! `sharder` moves named files out of the way, `finder` finds unnamed ones, and `local` knows which files are still needed.
+//! as one replica, `repair` replaces damaged chunks, `salvage` copies bodies without their unrecoverable chunks,
+//! `sealer` makes uploads durable, `fetcher` reads from peers, `sharder` moves named files out of the way, `finder` finds unnamed ones, and `local` knows which files are still needed.
 
 mod aborted;
 mod asking;
@@ -13,6 +13,7 @@ mod kept;
 mod local;
 mod repair;
 mod replicator;
+mod salvage;
 mod sealer;
 mod server;
 mod sharder;
@@ -40,6 +41,7 @@ use crate::sealer::Sealer;
 use crate::server::{Asker, BlobServer};
 use crate::sharder::Sharder;
 
+pub use fetcher::NotFetched;
 pub use local::LocalBlobs;
 pub use repair::{BlobRepair, Damage};
 pub use replicator::{BlobReplicator, NewChunk};
@@ -128,10 +130,15 @@ impl Blobs {
         self.server.on_bytes(Asker::Peer, ask, reply);
     }
 
-    /// Makes the body of a proposed record durable here. `is_copy`: missing chunks come at the pace of rebalancing.
+    /// Makes the body of a proposed record durable here. `is_copy`: the record is chosen already, so missing chunks come at the
+    /// pace of rebalancing, and unrecoverable ones are left out.
     pub async fn hold(&self, body: LargeBody, is_copy: bool) -> Option<Held<'_>> {
         let _claim = self.local.claim_of(body.upload).write_owned().await;
-        if let Err(error) = self.sealer.hold(&body, is_copy).await {
+        let held = match self.sealer.hold(&body, is_copy).await {
+            Err(error) if is_copy => Box::pin(self.repair.salvage(&body, error)).await,
+            held => held,
+        };
+        if let Err(error) = held {
             let error = self.local.judged(error);
             tracing::debug!(name = %body.name, %error, "a record waits for its bytes");
             return None;

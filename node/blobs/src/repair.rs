@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::placement::Layout;
 use holdfast_core::sometimes;
 use node_env::{Disk, Workers, checked_file, tasks};
 use node_storage::LargeBody;
@@ -18,8 +19,9 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep};
 
 use crate::LOOK_AGAIN;
-use crate::fetcher::ChunkFetcher;
+use crate::fetcher::{ChunkFetcher, NotFetched};
 use crate::local::LocalBlobs;
+use crate::salvage::salvage;
 use crate::sealer::Sealer;
 
 /// What cannot be mended is tried again after this time, and then twice as late each time, up to the other.
@@ -39,16 +41,31 @@ struct StoredChunk(String, String, u64, #[serde(default)] String);
 /// What is known to be damaged.
 #[derive(Default)]
 pub struct Damage {
-    chunks: Mutex<BTreeMap<(UploadId, u64), LargeBody>>,
+    chunks: Mutex<BTreeMap<(UploadId, u64), CorruptChunk>>,
     /// There is something that could not be mended at once.
     remains: Notify,
+}
+
+struct CorruptChunk {
+    body: LargeBody,
+    /// How the last attempt to fetch it ended.
+    fetched: NotFetched,
 }
 
 impl Damage {
     /// Whether it is news.
     fn add(&self, body: &LargeBody, index: u64) -> bool {
         let mut chunks = self.chunks.lock();
-        chunks.len() < KNOWN_MAX && chunks.insert((body.upload, index), body.clone()).is_none()
+        let is_news = chunks.len() < KNOWN_MAX && !chunks.contains_key(&(body.upload, index));
+        if is_news {
+            let chunk = CorruptChunk { body: body.clone(), fetched: NotFetched::ForNow };
+            chunks.insert((body.upload, index), chunk);
+        }
+        is_news
+    }
+
+    fn on_not_fetched(&self, upload: UploadId, index: u64, why: NotFetched) {
+        self.chunks.lock().entry((upload, index)).and_modify(|chunk| chunk.fetched = why);
     }
 
     /// Of one upload nothing is damaged any more.
@@ -63,12 +80,22 @@ impl Damage {
 
     /// The objects that have such chunks.
     pub fn objects(&self) -> BTreeSet<ObjectName> {
-        self.chunks.lock().values().map(|body| body.name.clone()).collect()
+        self.chunks.lock().values().map(|chunk| chunk.body.name.clone()).collect()
     }
 
     /// The partitions that lack something here.
     pub fn partitions(&self) -> PartitionSet {
-        self.chunks.lock().values().map(|body| body.name.partition()).collect()
+        self.chunks.lock().values().map(|chunk| chunk.body.name.partition()).collect()
+    }
+
+    /// The partitions with a corrupt chunk that a voter of this layout may still supply.
+    pub fn repairable_partitions(&self, layout: &Layout) -> PartitionSet {
+        let repairable = |chunk: &CorruptChunk| {
+            let partition = chunk.body.name.partition();
+            (chunk.fetched != NotFetched::Unrecoverable(layout.partition(partition).config))
+                .then_some(partition)
+        };
+        self.chunks.lock().values().filter_map(repairable).collect()
     }
 }
 
@@ -121,7 +148,7 @@ impl BlobRepair {
                     .chunks
                     .lock()
                     .iter()
-                    .map(|((_, index), body)| (body.clone(), *index))
+                    .map(|((_, index), chunk)| (chunk.body.clone(), *index))
                     .collect();
                 let looks = looked.is_none_or(|at: Instant| at.elapsed() >= LOOK_AGAIN.get());
                 if looks {
@@ -204,6 +231,23 @@ impl BlobRepair {
         });
     }
 
+    /// Copies what is left of a body whose copy has failed with `error`, and tracks the missing chunks as corrupt.
+    pub(crate) async fn salvage(&self, body: &LargeBody, error: UploadError) -> Result<(), UploadError> {
+        if self.damage.chunks.lock().len() >= KNOWN_MAX {
+            // An untracked gap would let its partition count as intact.
+            return Err(error);
+        }
+        let unrecoverable = salvage(&self.sealer, body, error).await?;
+        self.damage.forget(body.upload);
+        for &index in &unrecoverable {
+            self.damage.add(body, index);
+        }
+        tracing::error!(name = %body.name, chunks = unrecoverable.len(), "copied a large object without the chunks that are corrupt on every replica");
+        self.found.notify_one();
+        self.damage.remains.notify_one();
+        Ok(())
+    }
+
     /// Whether it is news.
     fn note_damage(&self, body: &LargeBody, index: u64, error: &UploadError) -> bool {
         let is_news = self.damage.add(body, index);
@@ -230,17 +274,16 @@ impl BlobRepair {
             }
             Err(_) => return false,
         }
-        if let Some(good) = self.fetcher.fetch_chunk(body, index, true, Duration::ZERO).await {
+        let fetched = self.fetcher.fetch_chunk(body, index, true, Duration::ZERO).await;
+        self.damage.on_not_fetched(
+            body.upload,
+            index,
+            fetched.as_ref().err().copied().unwrap_or(NotFetched::ForNow),
+        );
+        if let Ok(good) = fetched {
             let mended = match self.blobs.files.mend(body, index, good).await {
                 // The file itself is gone, or a part of it.
-                Err(UploadError::Absent) => {
-                    let restored = self.sealer.restore(body, true).await;
-                    if restored.is_ok() {
-                        self.blobs.on_named(body, &body.name).await;
-                        self.damage.forget(body.upload);
-                    }
-                    restored
-                }
+                Err(UploadError::Absent) => self.restore(body).await,
                 mended => mended,
             };
             if let Err(error) = mended {
@@ -253,6 +296,16 @@ impl BlobRepair {
         }
         self.damage.chunks.lock().remove(&(body.upload, index));
         true
+    }
+
+    /// Copies the whole file of a named body.
+    async fn restore(&self, body: &LargeBody) -> Result<(), UploadError> {
+        match self.sealer.restore(body, true).await {
+            Ok(()) => self.damage.forget(body.upload),
+            Err(error) => self.salvage(body, error).await?,
+        }
+        self.blobs.on_named(body, &body.name).await;
+        Ok(())
     }
 
     /// What an earlier life could not mend. Answers the file's text.
@@ -283,8 +336,8 @@ impl BlobRepair {
             let chunks = self.damage.chunks.lock();
             let known: Vec<_> = chunks
                 .iter()
-                .map(|((upload, index), body)| {
-                    let ObjectName { bucket, key } = &body.name;
+                .map(|((upload, index), chunk)| {
+                    let ObjectName { bucket, key } = &chunk.body.name;
                     // Only a folder with shards is never read by an older release.
                     if self.blobs.files.is_sharded() {
                         serde_json::json!([bucket.as_str(), key.as_str(), index, upload.to_string()])

@@ -120,13 +120,7 @@ impl Sealer {
         let (begun, Fetching { patience, is_copy, needs_proof }) = (Instant::now(), fetching);
         let fetch = |index| async move {
             if is_copy {
-                let bytes = body.shape().bytes_of(index);
-                let purpose = if self.blobs.is_awaited(body.upload) {
-                    Purpose::Awaited
-                } else {
-                    self.pacer.purpose_of(body.name.partition())
-                };
-                self.pacer.pace_copy(Amount::chunk(bytes.end - bytes.start), purpose).await;
+                self.pace_copy(body, index).await;
             }
             if !self.store.has_room_for_files() {
                 return Err(UploadError::DiskFull);
@@ -138,7 +132,7 @@ impl Sealer {
                 self.fetcher.fetch_chunk(body, index, needs_proof, patience.saturating_sub(waited)).await;
             // All of them may take hours: whoever looks for idle files must not close this one.
             self.blobs.on_used(body.upload, Some(&body.name));
-            let Some(chunk) = fetched else {
+            let Ok(chunk) = fetched else {
                 let missing = UploadError::Incomplete(Incomplete::Missing(ranges(iter::once(index))));
                 return if is_doubtful { Ok(false) } else { Err(missing) };
             };
@@ -156,6 +150,17 @@ impl Sealer {
             .try_buffer_unordered(FETCHES)
             .try_fold(false, |is_any, is_new| async move { Ok(is_any || is_new) })
             .await
+    }
+
+    /// Waits until a background copy may fetch this chunk.
+    pub(crate) async fn pace_copy(&self, body: &LargeBody, index: u64) {
+        let bytes = body.shape().bytes_of(index);
+        let purpose = if self.blobs.is_awaited(body.upload) {
+            Purpose::Awaited
+        } else {
+            self.pacer.purpose_of(body.name.partition())
+        };
+        self.pacer.pace_copy(Amount::chunk(bytes.end - bytes.start), purpose).await;
     }
 
     /// A chunk that has just been written stays in memory where readers ask for it first. So the replicas' memory holds

@@ -222,7 +222,7 @@ impl BlobServer {
         }
         // A damaged file of an object looks the same.
         let is_named = self.blobs.is_named(id, files.footer(id).await?.as_ref()).await;
-        if is_named || self.fetcher.fetch_chunk(body, 0, true, Duration::ZERO).await.is_none() {
+        if is_named || self.fetcher.fetch_chunk(body, 0, true, Duration::ZERO).await.is_err() {
             return sealed;
         }
         tracing::warn!(name = %body.name, "an upload has other bytes here than elsewhere, and is fetched anew");

@@ -48,7 +48,7 @@ pub use inventory::digest_of;
 pub use lister::Lister;
 pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer, Write};
 pub use node_blobs::LocalBlobs;
-pub use node_blobs::{BlobRepair, Damage};
+pub use node_blobs::{BlobRepair, Damage, NotFetched};
 pub use node_blobs::{BlobReplicator, NewChunk};
 pub use node_cluster::{CopyPacer, CopyRates};
 pub use node_cluster::{PeerReports, in_ms};

@@ -33,6 +33,15 @@ impl Uploads {
         check(upload.sealed.get_or_try_init(work).await?)
     }
 
+    /// Makes an upload durable although some of its chunks are unrecoverable. `tree` has the proofs of the other chunks. A read
+    /// of a missing chunk then finds corruption, which a repair can overwrite.
+    pub async fn seal_incomplete(&self, body: &LargeBody, tree: &[Hash]) -> Result<(), UploadError> {
+        assert_eq!(tree.len() as u64, body.shape().hashes(), "the tree has the body's shape");
+        let upload = self.coming(body.upload, true).await?;
+        let footer = Footer { owner: body.name.clone(), size: body.size };
+        self.write_trailer(&upload, &footer, tree).await
+    }
+
     async fn write_end(&self, upload: &Arc<Upload>, footer: &Footer, hash: Hash) -> Result<(), UploadError> {
         let tree = upload.contents.lock().settle(footer.size).map_err(UploadError::Incomplete)?;
         let written = self.write_settled(upload, footer, hash, tree).await;
@@ -60,6 +69,16 @@ impl Uploads {
         if tree.last() != Some(&hash) {
             return Err(UploadError::Mismatch);
         }
+        self.write_trailer(upload, footer, &tree).await
+    }
+
+    async fn write_trailer(
+        &self,
+        upload: &Arc<Upload>,
+        footer: &Footer,
+        tree: &[Hash],
+    ) -> Result<(), UploadError> {
+        let size = footer.size;
         // After a sync that failed the kernel takes what it read back for clean, and another sync would not write it. In
         // parts, since others wait for a turn.
         let found = upload.found_bytes.min(size);
@@ -67,7 +86,7 @@ impl Uploads {
             let (upload, end) = (upload.clone(), found.min(at + WRITTEN_AGAIN as u64));
             self.perform(move || Ok(write_again(&*upload.file, at..end)?)).await?;
         }
-        let end = footer.encode(&tree);
+        let end = footer.encode(tree);
         let written = upload.clone();
         self.perform(move || {
             written.file.set_len(size)?;
