@@ -22,12 +22,12 @@ use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView};
 use node_env::Workers;
-use node_replication::BlobRepair;
 use node_storage::store::Store;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::corruption::Corruption;
 use crate::range_diff::RangeDiff;
 use crate::rebalancer::Rebalancer;
 use crate::record_copier::{Copied, RecordCopier, Refusals, Sources};
@@ -108,7 +108,7 @@ pub(crate) struct AntiEntropy {
     ranges: RangeDiff,
     copier: Arc<RecordCopier>,
     rebalancer: Arc<Rebalancer>,
-    blob_repair: Arc<BlobRepair>,
+    corruption: Arc<Corruption>,
     census: Mutex<Census>,
     comparing: Notify,
 }
@@ -120,7 +120,7 @@ impl AntiEntropy {
         ranges: RangeDiff,
         copier: Arc<RecordCopier>,
         rebalancer: Arc<Rebalancer>,
-        blob_repair: Arc<BlobRepair>,
+        corruption: Arc<Corruption>,
     ) -> Self {
         Self {
             census: Mutex::default(),
@@ -130,7 +130,7 @@ impl AntiEntropy {
             ranges,
             copier,
             rebalancer,
-            blob_repair,
+            corruption,
         }
     }
 
@@ -166,7 +166,7 @@ impl AntiEntropy {
                 _ = self.store.until_failed() => return,
                 () = self.store.until_damage() => self.compare_soon(),
                 _ = bodies.changed() => self.compare_soon(),
-                () = self.blob_repair.found.notified() => self.compare_soon(),
+                () = self.corruption.large.found.notified() => self.compare_soon(),
             }
         }
     }
@@ -333,9 +333,7 @@ impl AntiEntropy {
         let ask = Ask::Census(v1::Census {
             partitions: Bytes::copy_from_slice(shared.as_bytes()),
             digest: Bytes::copy_from_slice(&sum(own, shared).0.to_be_bytes()),
-            damaged: !self.blob_repair.damage.is_nothing()
-                || self.store.has_damage()
-                || !self.store.partitions_with_corrupt_bodies().is_empty(),
+            damaged: self.store.has_damage() || !self.corruption.partitions().is_empty(),
             confirm_within_ms: None,
         });
         let link = self.cluster.peers.links.get(node)?;
@@ -404,8 +402,13 @@ impl AntiEntropy {
     /// The fields of a reply that only an operator's check asks for.
     fn on_check(&self, within: Duration) -> v1::CensusReply {
         self.confirm(within);
+        // No node's absence makes an unrecoverable body worse.
+        let repairable = match self.cluster.view() {
+            Some(view) => self.with_corrupt_records(self.corruption.repairable_partitions(&view.layout)),
+            None => self.corrupt(),
+        };
         let census = self.census.lock();
-        let confirmed = &self.complete_here(&census) & &census.confirmed_within(within);
+        let confirmed = &(&census.complete - &repairable) & &census.confirmed_within(within);
         drop(census);
         let mut suspected = self.cluster.view().map(|view| view.known_nodes()).unwrap_or_default();
         suspected.retain(|node| !self.cluster.peers.links.is_healthy(*node));
@@ -434,10 +437,14 @@ impl AntiEntropy {
 
     /// The partitions with corruption that is known and not repaired yet.
     pub(crate) fn corrupt(&self) -> PartitionSet {
+        self.with_corrupt_records(self.corruption.partitions())
+    }
+
+    /// Adds the partitions with corrupt or lost records to those with `damaged` bodies.
+    fn with_corrupt_records(&self, damaged: PartitionSet) -> PartitionSet {
         if self.store.has_damage() {
             return Partition::all().collect();
         }
-        let damaged = &self.blob_repair.damage.partitions() | &self.store.partitions_with_corrupt_bodies();
         match self.store.lost() {
             Some(lost) => &damaged | &lost.partitions,
             None => damaged,

@@ -11,6 +11,7 @@ mod bootstrap;
 mod checker;
 mod controller;
 mod copy_sweeper;
+mod corruption;
 mod etcd_check;
 mod fencer;
 mod garbage_collector;
@@ -44,9 +45,11 @@ use node_storage::store::Store;
 
 use crate::announcer::Announcer;
 use crate::anti_entropy::AntiEntropy;
+use crate::body_repair::BodyRepair;
 use crate::bootstrap::Bootstrap;
 use crate::controller::Controller;
 use crate::copy_sweeper::CopySweeper;
+use crate::corruption::Corruption;
 use crate::fencer::Fencer;
 use crate::garbage_collector::GarbageCollector;
 use crate::leader_balancer::LeaderBalancer;
@@ -110,6 +113,13 @@ impl Maintenance {
         let mut workers = Workers::on(&cluster().roster);
 
         let fencer = Arc::new(Fencer { cluster: cluster(), store: store() });
+        let bodies = Arc::new(BodyRepair {
+            cluster: cluster(),
+            store: store(),
+            pacer: pacer.clone(),
+            unrepaired: Default::default(),
+        });
+        let corruption = Arc::new(Corruption { small: bodies.clone(), large: blob_repair.clone() });
         let copier = Arc::new(RecordCopier {
             cluster: cluster(),
             store: store(),
@@ -117,15 +127,16 @@ impl Maintenance {
             reader: reader.clone(),
             router: router.clone(),
             pacer: pacer.clone(),
+            bodies: bodies.clone(),
         });
-        workers.start("body-repair", body_repair::run(copier.clone()));
+        workers.start("body-repair", bodies.run());
         let rebalancer = Arc::new(Rebalancer::new(
             cluster(),
             store(),
             fencer.clone(),
             copier.clone(),
             pacer.clone(),
-            blob_repair.clone(),
+            corruption.clone(),
         ));
         cluster().observe(&rebalancer, Rebalancer::on_layout);
         workers.start("rebalancing", rebalancer.clone().run());
@@ -137,7 +148,7 @@ impl Maintenance {
             ranges,
             copier,
             rebalancer.clone(),
-            blob_repair.clone(),
+            corruption.clone(),
         ));
         workers.start("anti-entropy", anti_entropy.clone().run());
         workers.spawn(anti_entropy.clone().watch_damage());
@@ -206,6 +217,7 @@ impl Maintenance {
             reports: reports.clone(),
             anti_entropy: anti_entropy.clone(),
             rebalancer: rebalancer.clone(),
+            corruption,
             scrubber,
             on_demand,
             repair_holds: Default::default(),

@@ -4,7 +4,7 @@
 //! that was chosen before the move is on one of these, and all that is chosen since comes here by itself. So this node
 //! compares what it holds with what they list, and fetches what it lacks ([`RecordCopier`]).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,13 +20,14 @@ use holdfast_core::sometimes;
 use holdfast_core::term::{ConfigVersion, Term};
 use node_cluster::{Cluster, ClusterView, Purpose};
 use node_env::Workers;
-use node_replication::{BlobRepair, CopyPacer};
+use node_replication::CopyPacer;
 use node_storage::name_of;
 use node_storage::store::{ReplicaOp, Store};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+use crate::corruption::Corruption;
 use crate::fencer::Fencer;
 use crate::misses::Misses;
 use crate::progress::Progress;
@@ -65,7 +66,7 @@ pub(crate) struct Rebalancer {
     fencer: Arc<Fencer>,
     copier: Arc<RecordCopier>,
     pacer: Arc<CopyPacer>,
-    blob_repair: Arc<BlobRepair>,
+    corruption: Arc<Corruption>,
     /// There may be something to copy or drop.
     moving: Notify,
     progress: Mutex<Progress>,
@@ -82,7 +83,7 @@ impl Rebalancer {
         fencer: Arc<Fencer>,
         copier: Arc<RecordCopier>,
         pacer: Arc<CopyPacer>,
-        blob_repair: Arc<BlobRepair>,
+        corruption: Arc<Corruption>,
     ) -> Self {
         Self {
             moving: Notify::default(),
@@ -94,7 +95,7 @@ impl Rebalancer {
             fencer,
             copier,
             pacer,
-            blob_repair,
+            corruption,
         }
     }
 
@@ -290,7 +291,7 @@ impl Rebalancer {
             place.next.is_some() && caught_up.get(partition) == Some(&place.config)
         };
         // What moves here has arrived when the bytes of its large objects are whole, too: others remove theirs then.
-        let damaged = &self.blob_repair.damage.partitions() | &self.store.partitions_with_corrupt_bodies();
+        let damaged = self.corruption.holding_moves(&view.layout);
         &caught_up.keys().copied().filter(has).collect() - &damaged
     }
 
@@ -310,19 +311,12 @@ impl Rebalancer {
                 stuck.insert(*partition);
             }
         }
-        for partition in self.corrupt_objects().iter().map(ObjectName::partition) {
+        for partition in self.corruption.objects().iter().map(ObjectName::partition) {
             if self.caught_up.lock().get(&partition).is_some_and(|config| is_current(partition, *config)) {
                 stuck.insert(partition);
             }
         }
         stuck
-    }
-
-    /// The objects whose bodies are corrupt on this replica, and not repaired yet.
-    pub(crate) fn corrupt_objects(&self) -> BTreeSet<ObjectName> {
-        let mut names = self.blob_repair.damage.objects();
-        names.extend(self.store.corrupt_bodies());
-        names
     }
 
     /// Copies what is lacking of these partitions, as far as that is possible now. Answers whether the disk has refused

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use holdfast_core::background::Amount;
+use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{NodeId, ObjectName, Partition};
 use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::record::Record;
+use holdfast_core::record::{Body, Record, State};
 use holdfast_core::register::Digest;
 use holdfast_core::register::compare::{Lack, Listed, Told, compare};
 use holdfast_core::register::ranges::KeyRange;
@@ -23,12 +24,13 @@ use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::{Cluster, ClusterView, Purpose};
-use node_replication::{Acceptor, CopyPacer, Found, QuorumReader, Router, copy_of, digest_of};
+use node_replication::{Acceptor, CopyPacer, Found, NotFetched, QuorumReader, Router, copy_of, digest_of};
 use node_storage::name_of;
-use node_storage::store::{BallotPage, ReplicaAnswer, ReplicaOp, Store, StoreError};
+use node_storage::store::{BODY_INSIDE_BYTES_MAX, BallotPage, ReplicaAnswer, ReplicaOp, Store, StoreError};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::body_repair::BodyRepair;
 use crate::misses::Misses;
 
 /// How long a replica may take for a page, or a record.
@@ -119,6 +121,7 @@ pub(crate) struct RecordCopier {
     pub(crate) reader: Arc<QuorumReader>,
     pub(crate) router: Arc<Router>,
     pub(crate) pacer: Arc<CopyPacer>,
+    pub(crate) bodies: Arc<BodyRepair>,
 }
 
 impl RecordCopier {
@@ -278,10 +281,13 @@ impl RecordCopier {
                 return false;
             }
         }
-        if lack.is_chosen
-            && let Some(record) = self.copy_from(holder, &name, ballot, true).await
-        {
-            return self.install(&name, ballot, record, known, no_room).await;
+        if lack.is_chosen {
+            if let Some(record) = self.copy_from(holder, &name, ballot, true).await {
+                return self.install(&name, ballot, record, known, no_room).await;
+            }
+            if let Some(is_stored) = Box::pin(self.salvage(&name, lack, known, no_room)).await {
+                return is_stored;
+            }
         }
         sometimes!("a record that a replica lacks is half written, or changes while it is copied");
         for _ in 0..TRIES {
@@ -313,30 +319,36 @@ impl RecordCopier {
         ballot: Ballot,
         with_body: bool,
     ) -> Option<Record> {
-        let (held, record) = self.read_from(node, name, with_body).await?;
+        let (held, record) = read_from(&self.cluster, node, name, with_body).await.ok()??;
         (held == ballot && (record.is_whole() || !with_body)).then_some(record)
     }
 
-    /// What a peer holds of a key, chosen or not.
-    pub(crate) async fn read_from(
-        &self,
-        node: NodeId,
-        name: &ObjectName,
-        with_body: bool,
-    ) -> Option<(Ballot, Record)> {
-        let read = v1::Read {
-            bucket: name.bucket.as_str().to_owned(),
-            key: name.key.as_str().to_owned(),
-            config: u64::MAX,
-            term: None,
-            with_body,
+    /// Installs a chosen record whose holder has not sent its small body. If that is unrecoverable, zeros take its place, so that
+    /// this replica can vote on the key. Like any corrupt body, they are never served, and a repair replaces them.
+    async fn salvage(&self, name: &ObjectName, lack: &Lack, known: Term, no_room: &NoRoom) -> Option<bool> {
+        let (holder, ballot) = lack.highest;
+        let mut record = self.copy_from(holder, name, ballot, false).await?;
+        let State::Object(object) = &mut record.state else { return None };
+        if object.body() != Body::Omitted {
+            return None;
+        }
+        let body = match self.bodies.fetch(name, &object.hash).await {
+            Ok(body) => body,
+            // A shorter body is a part of its head, and no read would compare it with its hash.
+            Err(NotFetched::Unrecoverable(_)) if object.size > BODY_INSIDE_BYTES_MAX as u64 => {
+                sometimes!("a record is copied without its unrecoverable body");
+                Bytes::from(vec![0; object.size as usize])
+            }
+            Err(_) => return None,
         };
-        let reply = timeout(PATIENCE, self.cluster.peers.byte_links.get(node)?.ask(Ask::Read(read)))
-            .await
-            .ok()?
-            .ok()?;
-        let Reply::Read(reply) = reply else { return None };
-        copy_of(reply).ok()?
+        object.set_body(Body::Inline(&body));
+        let is_stored = self.install(name, ballot, record, known, no_room).await;
+        // This read records a placeholder as corrupt, before the partition can count as copied.
+        if self.store.read_aside(name, true).await.is_err() {
+            // A start finds only checkpointed corruption again.
+            self.store.checkpoint_soon();
+        }
+        Some(is_stored)
     }
 
     async fn install(
@@ -367,6 +379,30 @@ impl RecordCopier {
             }
             _ => false,
         }
+    }
+}
+
+/// What a peer holds of a key, chosen or not. Errors with the peer's code, or as unavailable.
+pub(crate) async fn read_from(
+    cluster: &Cluster,
+    node: NodeId,
+    name: &ObjectName,
+    with_body: bool,
+) -> Result<Option<(Ballot, Record)>, Code> {
+    let read = v1::Read {
+        bucket: name.bucket.as_str().to_owned(),
+        key: name.key.as_str().to_owned(),
+        config: u64::MAX,
+        term: None,
+        with_body,
+    };
+    let link = cluster.peers.byte_links.get(node).ok_or(Code::Unavailable)?;
+    match timeout(PATIENCE, link.ask(Ask::Read(read))).await {
+        Ok(Ok(Reply::Read(reply))) => copy_of(reply).map_err(|_| Code::Unavailable),
+        Ok(Ok(Reply::Error(detail))) => {
+            Err(Error::try_from(detail).map_or(Code::Unavailable, |error| error.code))
+        }
+        _ => Err(Code::Unavailable),
     }
 }
 

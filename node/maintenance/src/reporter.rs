@@ -16,6 +16,7 @@ use node_storage::store::Store;
 use parking_lot::Mutex;
 
 use crate::anti_entropy::AntiEntropy;
+use crate::corruption::Corruption;
 use crate::rebalancer::Rebalancer;
 use crate::scrub::Scrubber;
 use crate::scrub::on_demand::OnDemandScrub;
@@ -45,6 +46,7 @@ pub(crate) struct Reporter {
     pub(crate) reports: Arc<PeerReports>,
     pub(crate) anti_entropy: Arc<AntiEntropy>,
     pub(crate) rebalancer: Arc<Rebalancer>,
+    pub(crate) corruption: Arc<Corruption>,
     pub(crate) scrubber: Arc<Scrubber>,
     pub(crate) on_demand: Arc<OnDemandScrub>,
     /// From the controller: why it does not repair away from a zone.
@@ -114,7 +116,7 @@ impl Reporter {
         let unix_ms = Some(self.cluster.unix_ms());
         let stuck = self.cluster.view().map(|view| self.rebalancer.stuck(&view)).unwrap_or_default();
         // An old version is known to users by its key.
-        let corrupt = self.rebalancer.corrupt_objects().into_iter();
+        let corrupt = self.corruption.objects().into_iter();
         let corrupt = BTreeSet::from_iter(corrupt.map(|name| name.origin().map_or(name, |(key, _)| key)));
         Some(v1::NodeDetails {
             corrupt_partitions,

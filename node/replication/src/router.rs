@@ -421,7 +421,10 @@ impl Router {
                         self.audit.tell_served(name, &record);
                         Ok(Done::Record(record))
                     }
-                    None => Err(Error::new(Code::Unavailable, "the object changed while it was read")),
+                    None => {
+                        Box::pin(self.copies.check_some_copy_is_intact(name, head.version, deadline)).await?;
+                        Err(Error::new(Code::Unavailable, "the object changed while it was read"))
+                    }
                 }
             }
             other => Err(self.failure(name, other)),
