@@ -1,5 +1,6 @@
 //! `node cluster plan`, `apply`, `drain`, `undrain`, `lost`, `pause` and `resume`.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -75,6 +76,14 @@ pub struct Lost {
     json: bool,
 }
 
+/// The corrupt objects that the running nodes report.
+struct Corrupt {
+    /// The highest count of one node.
+    objects_min: u64,
+    /// Each node names only its first ones.
+    names: BTreeSet<String>,
+}
+
 /// Pause or resume rebalancing.
 #[derive(Args, Clone, Debug)]
 pub struct Pause {
@@ -127,14 +136,28 @@ impl Drain {
 impl Lost {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let client = self.connection.client()?;
-        let lost = named(&client, &self.nodes).await?;
+        let (_, status) = client.wire_status(None).await?;
+        let lost = crate::machines::named(&status, &self.nodes)?;
+        let details = status.nodes.iter().filter_map(|node| node.details.as_ref());
+        let corrupt = Corrupt {
+            objects_min: details.clone().map(|it| it.corrupt_objects).max().unwrap_or(0),
+            names: details.flat_map(|it| it.corrupt_names.iter().cloned()).collect(),
+        };
         let change = LayoutChange { lost, dry_run: !self.accept_loss, ..LayoutChange::default() };
         let plan = changed(&client, &change).await?;
-        if self.json { print_json(&plan_json(&plan)) } else { print(self.text(&plan).as_bytes()) }
+        if !self.json {
+            return print(self.text(&plan, &corrupt).as_bytes());
+        }
+        let mut json = plan_json(&plan);
+        json["corrupt_objects"] = json!(corrupt.names);
+        print_json(&json)
     }
 
-    fn text(&self, plan: &LayoutPlan) -> String {
+    fn text(&self, plan: &LayoutPlan, corrupt: &Corrupt) -> String {
         let mut text = match (plan.outdated, plan.gone) {
+            (0, 0) if corrupt.objects_min > 0 => {
+                "the other nodes have a quorum of every partition\n".to_owned()
+            }
             (0, 0) => "no data is lost: the other nodes have a quorum of every partition\n".to_owned(),
             (0, _) => String::new(),
             (outdated, _) => format!(
@@ -146,6 +169,16 @@ impl Lost {
                 "{} partitions have no replica left: their objects are lost, except those already \
                  copied by rebalancing\n",
                 plan.gone
+            );
+        }
+        if corrupt.objects_min > 0 {
+            // Quoted and escaped, since a key is a user's text.
+            let names = Vec::from_iter(corrupt.names.iter().map(|name| format!("{name:?}")));
+            let more = if corrupt.objects_min > names.len() as u64 { " and more" } else { "" };
+            text += &format!(
+                "these objects are corrupt on other nodes, and stay unreadable if the lost nodes had their last \
+                 intact copies: {}{more}\n",
+                names.join(", ")
             );
         }
         if self.accept_loss {
