@@ -24,20 +24,32 @@ function corrupt(paths) {
   }
 }
 
-test("corrupt objects are named, and a new disk gets all others", async (t) => {
+function corruptSmall(folder, body) {
+  for (const name of readdirSync(join(folder, "wal"))) {
+    const bytes = readFileSync(join(folder, "wal", name));
+    const at = bytes.indexOf(body);
+    if (at >= 0) writeFileSync(join(folder, "wal", name), bytes.fill(0, at + 100, at + 200));
+  }
+}
+
+test("corrupt objects are named, a new disk gets all others, and cluster lost ends their moves", async (t) => {
   const scope = Scope.of(t);
   const servers = await startServers(scope, 3, { secrets: await createSecrets(scope) });
   const [first, second, replaced] = servers;
   const monitor = await first.cliOf((await first.json("key", "create", "watcher", "--role=monitor")).token);
   await first.cli.run("bucket", "create", "b");
-  for (const key of BAD_KEYS) await first.put(`b/${key}`, randomBytes(MIB + 1));
+  const small = randomBytes(3000);
+  for (const key of BAD_KEYS) await first.put(`b/${key}`, key === BAD_KEYS[1] ? small : randomBytes(MIB + 1));
   await forEachNumber(GOOD_OBJECTS, (number) => first.put(`b/good/${number}`, "x"), 64);
   await first.cli.run("cluster", "wait", "--timeout=3m");
   const largeFiles = [...(await untilInShards(first.folder)), ...(await untilInShards(second.folder))];
 
+  await stopAll(servers);
+  corrupt(largeFiles);
+  for (const { folder } of [first, second]) corruptSmall(folder, small);
+  await startAll(servers);
   await replaced.stop();
   rmSync(replaced.folder, { recursive: true });
-  corrupt(largeFiles);
   await replaced.start();
 
   const status = () => first.json("cluster", "status");
@@ -62,7 +74,20 @@ test("corrupt objects are named, and a new disk gets all others", async (t) => {
 
   const gone = stuck.nodes.find((node) => !node.reachable).node_id;
   await until("the old node's registration has ended", async () => (await status()).nodes.every((node) => node.reachable || !node.registered));
-  assertFails(await first.cli.attempt("cluster", "lost", gone, "--accept-loss"), /would change nothing.*delete or purge/, 2);
+  const preview = await first.cli.run("cluster", "lost", gone);
+  assert.match(preview, /stay unreadable.*"b\/bad 00"/);
+  assert.doesNotMatch(preview, /no data is lost/);
+  await first.cli.run("cluster", "lost", gone, "--accept-loss");
+  await until("every move has ended", async () => (await status()).partitions.moving === 0);
+  assert.match(await first.cli.run("cluster", "status"), named);
+
+  const secondId = (await status()).nodes.find((node) => node.client_url === second.url).node_id;
+  await first.cli.run("cluster", "ok-to-stop", secondId, "--timeout=1m");
+  await second.stop();
+  const listed = await replaced.cli.run("ls", "b/bad");
+  assert.equal(listed.match(/bad \d\d/g).length, BAD_KEYS.length);
+  await second.start();
+  for (const key of [BAD_KEYS[0], BAD_KEYS[1]]) assertFails(await replaced.cli.attempt("get", `b/${key}`, "-"), /corrupt|does not match/);
 
   await first.put(`b/${BAD_KEYS[0]}`, "restored");
   for (const key of BAD_KEYS.slice(1)) await first.cli.run("rm", `b/${key}`);
@@ -81,13 +106,7 @@ test("a bucket that would keep a corrupt object says to purge it", async (t) => 
   await first.put("b/bad", body);
   await first.cli.run("cluster", "wait");
   await stopAll(servers);
-  for (const { folder } of servers) {
-    for (const name of readdirSync(join(folder, "wal"))) {
-      const bytes = readFileSync(join(folder, "wal", name));
-      const at = bytes.indexOf(body);
-      if (at >= 0) writeFileSync(join(folder, "wal", name), bytes.fill(0, at + 100, at + 200));
-    }
-  }
+  for (const { folder } of servers) corruptSmall(folder, body);
   await startAll(servers);
 
   assertFails(await first.cli.attempt("rm", "b/bad"), /corrupt on every replica.*versions purge/);

@@ -1,9 +1,10 @@
-//! An object that no replica can read keeps its own partition's move open, and holds up no other move.
+//! An object that no replica can read keeps its own partition's move open, and holds up no other move. Once the leaving
+//! node is declared lost, that move ends too.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast::{Condition, PutOptions};
+use holdfast::{Code, Condition, GetOptions, LayoutChange, PutOptions, Range};
 use holdfast_core::ids::{ObjectName, Partition};
 use holdfast_core::placement::Layout;
 use sim::client::{BUCKET, SimClient};
@@ -130,7 +131,7 @@ scenario!(a_corrupt_old_version_is_still_known_after_a_restart, options(), |worl
     put(world, LARGE_BYTES);
     world.nodes().iter().for_each(|node| flip_all(world, node));
     world.call("c0", async |client| {
-        assert!(client.raw().get(VERSIONED, "key", holdfast::GetOptions::default()).await.is_err());
+        assert!(client.raw().get(VERSIONED, "key", GetOptions::default()).await.is_err());
     });
     put(world, 1);
     world.run_for(Duration::from_secs(15));
@@ -141,4 +142,132 @@ scenario!(a_corrupt_old_version_is_still_known_after_a_restart, options(), |worl
     }
     world.run_for(Duration::from_secs(4));
     assert!(is_named(world));
+});
+
+/// A large object whose first chunk is corrupt on n0 and n1, and a small one that is too. Only n2 has good copies, and is down.
+struct LastCopy {
+    large: String,
+    small: String,
+    partitions: Vec<Partition>,
+}
+
+const SMALL_BODY: [u8; 3_000] = [0x5a; 3_000];
+
+impl LastCopy {
+    fn arrange(world: &mut World) -> Self {
+        world.wait_whole();
+        let partitions = Vec::from_iter(Partition::all().take(2));
+        let large = key_in(BUCKET, partitions[0]);
+        let small = key_in(BUCKET, partitions[1]);
+        for (key, body) in [(large.clone(), vec![7; 3 * LARGE_BYTES]), (small.clone(), SMALL_BODY.to_vec())] {
+            world.call("c0", async move |client| {
+                client.raw().put(BUCKET, &key, body, PutOptions::default()).await.unwrap();
+            });
+        }
+        world.wait_whole();
+        for node in ["n0", "n1"] {
+            world.ask_to_stop(node);
+            world.run_for(Duration::from_secs(10));
+            flip_all(world, node);
+            corrupt_small_body(world, node);
+            world.restart(node);
+            world.run_for(Duration::from_secs(3));
+        }
+        world.kill("n2");
+        let added = world.add_node(&LastCopy::options());
+        assert_eq!(added, "n3");
+        let is_copied = |layout: &Layout| {
+            layout.moves() == 2 && partitions.iter().all(|at| layout.partition(*at).next.is_some())
+        };
+        wait_for(world, "only the two partitions still move", is_copied);
+        world.run_for(Duration::from_secs(30));
+        assert!(is_copied(&world.layout().unwrap()), "a move has ended while n2 may return");
+        Self { large, small, partitions }
+    }
+
+    fn options() -> WorldOptions {
+        let mut options = options();
+        options.patience.wave = Partition::COUNT;
+        options.patience.out_after = Duration::from_secs(5);
+        options
+    }
+
+    fn wait_for_moves(&self, world: &mut World) {
+        wait_for(world, "the moves end", |layout| self.partitions.iter().all(|at| !layout.is_to_move(*at)));
+    }
+}
+
+fn corrupt_small_body(world: &World, node: &str) {
+    let disk = world.disk(node);
+    for file in disk.files().into_iter().filter(|path| path.starts_with("wal/")) {
+        disk.edit(&file, |bytes| {
+            if let Some(at) = bytes.windows(SMALL_BODY.len()).position(|it| it == SMALL_BODY) {
+                bytes[at + 100..at + 200].fill(0);
+            }
+        });
+    }
+}
+
+fn unhealthy_partitions(world: &mut World) -> u32 {
+    let status = world.call("c0", async |client| client.status_of("n3").await.unwrap());
+    status.partitions.total - status.partitions.whole
+}
+
+fn get(world: &mut World, key: &str, range: Option<Range>) -> Result<Vec<u8>, Code> {
+    let key = key.to_owned();
+    world.call("c0", async move |client| {
+        let options = GetOptions { range, ..GetOptions::default() };
+        let got = client.only("n3").get(BUCKET, &key, options).await;
+        got.map(|object| object.body.to_vec()).map_err(|error| error.code().clone())
+    })
+}
+
+scenario!(a_move_waits_for_an_absent_node_with_the_last_good_copy, LastCopy::options(), |world| {
+    let objects = LastCopy::arrange(world);
+    world.restart("n2");
+    objects.wait_for_moves(world);
+    world.wait_whole();
+    assert_eq!(get(world, &objects.large, None), Ok(vec![7; 3 * LARGE_BYTES]));
+    assert_eq!(get(world, &objects.small, None), Ok(SMALL_BODY.to_vec()));
+});
+
+scenario!(a_partition_survives_another_loss_once_the_last_good_copy_is_lost, LastCopy::options(), |world| {
+    let objects = LastCopy::arrange(world);
+    let layout = world.layout().unwrap();
+    let place = layout.partition(objects.partitions[0]);
+    let lost = Vec::from_iter(place.replicas.iter().copied().filter(|node| !place.goal().contains(node)));
+    world.call("c0", async move |client| {
+        client.raw().change_layout(&LayoutChange { lost, ..LayoutChange::default() }).await.unwrap();
+    });
+    objects.wait_for_moves(world);
+    for key in [&objects.large, &objects.small] {
+        assert_eq!(get(world, key, None), Err(Code::Integrity), "{key}");
+    }
+    world.power_loss("n3");
+    world.restart("n3");
+    world.run_for(Duration::from_secs(15));
+    assert_eq!(unhealthy_partitions(world), 2);
+
+    // Only the new replica has the intact chunks now.
+    world.kill("n0");
+    let disk = world.disk("n1");
+    for file in disk.upload_files().into_values() {
+        disk.edit(&file, |bytes| bytes[2 << 20] ^= 1);
+    }
+    let rest = get(world, &objects.large, Some(Range::From(1 << 20)));
+    assert_eq!(rest, Ok(vec![7; 3 * LARGE_BYTES - (1 << 20)]));
+    assert!(get(world, &objects.small, None).is_err(), "a placeholder was served");
+    let list = async |client: SimClient| {
+        client.only("n3").list(BUCKET, Default::default()).unwrap().next_page().await.unwrap()
+    };
+    assert_eq!(world.call("c0", list).map(|page| page.objects.len()), Some(2));
+
+    world.restart("n0");
+    for key in [objects.large, objects.small] {
+        world.call("c0", async move |client| {
+            client.raw().put(BUCKET, &key, b"restored".to_vec(), PutOptions::default()).await.unwrap();
+        });
+    }
+    world.run_for(Duration::from_secs(30));
+    assert_eq!(unhealthy_partitions(world), 0);
 });
