@@ -1,18 +1,34 @@
 // Measures how costs grow with files, keys, disks, buckets and watchers, and prints the table of docs/performance.md.
-// Run it by hand: `node bench.mjs [DIMENSION…]`. It needs Linux, etcd, strace, ss, ip, unshare, 3 GB of disk and ten minutes.
+// Run it by hand. It needs Linux, etcd, strace, ss, ip, unshare, 3 GB of disk and about 15 minutes.
 
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Benchmark } from "../bench/driver.mjs";
 import { Issuer } from "../harness/issuer.mjs";
+import { enterNetworkNamespace } from "../harness/network-namespace.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, MIB, USER_RULES } from "../harness/server.mjs";
 import { untilInShards } from "../harness/upload-files.mjs";
 import { until, within } from "../harness/wait.mjs";
 import { encode, frame } from "../limits/protobuf.mjs";
-import { costOfIdling, costOfRequest, costOfStart } from "./costs.mjs";
-import { enterNetworkNamespace, startMachines } from "./machines.mjs";
+import { Costs } from "./costs.mjs";
+import { startMachines } from "./machines.mjs";
 
+const DIMENSIONS = {
+  files: { sizes: { full: [200, 2000], smoke: [2, 4] }, measure: measureFiles },
+  keys: { sizes: { full: [10_000, 100_000], smoke: [1000, 2000] }, measure: measureKeys },
+  disks: { sizes: { full: [3, 36], smoke: [3, 6] }, measure: measureDisks },
+  buckets: { sizes: { full: [50, 500], smoke: [2, 4] }, measure: measureBuckets },
+  watchers: { sizes: { full: [200, 2000], smoke: [3, 6] }, measure: measureWatchers },
+};
+const NAMES = Object.keys(DIMENSIONS);
+
+const bench = Benchmark.fromCommandLine({
+  summary: "Measures each cost at a smaller and a larger size. Each size is set up once, and its measurements are repeated.",
+  options: { dimensions: { type: "text", choices: NAMES, multiple: true, positional: true, default: NAMES, help: "What grows" } },
+});
+const costs = new Costs(bench);
 enterNetworkNamespace();
 
 const SMALL_BYTES = 1024;
@@ -23,36 +39,24 @@ const FOLDERS = 100;
 /** Enough connections for every disk of the larger cluster to serve some. */
 const SPREAD_WATCHERS = 144;
 /** Until the checkpoint after the last write. */
-const SETTLE_MS = 6000;
+const SETTLE_MS = bench.size({ full: 6000, smoke: 0 });
 /** A put's cost includes the polls that it wakes. */
 const PUT = { restMs: 125 };
 /** A node counts its buckets at most once a second. */
-const SCRAPE = { samples: 5, restMs: 100, gapMs: 1000 };
-
-const DIMENSIONS = {
-  files: { sizes: [200, 2000], measure: measureFiles },
-  keys: { sizes: [10_000, 100_000], measure: measureKeys },
-  disks: { sizes: [3, 36], measure: measureDisks },
-  buckets: { sizes: [50, 500], measure: measureBuckets },
-  watchers: { sizes: [200, 2000], measure: measureWatchers },
-};
+const SCRAPE = { rounds: 5, restMs: 100, gapMs: 1000 };
 const COLUMNS = { opens: "Opens", packets: "Packets", rssMiB: "RSS, MiB", cpuMs: "CPU, ms" };
 
-const chosen = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(DIMENSIONS);
-assert(chosen.every((name) => Object.hasOwn(DIMENSIONS, name)), `the dimensions are ${Object.keys(DIMENSIONS).join(", ")}`);
-printRow(["Growth", "Work", ...Object.values(COLUMNS)]);
-console.log(`${"|---".repeat(2 + Object.keys(COLUMNS).length)}|`);
-for (const name of chosen) {
-  const { sizes, measure } = DIMENSIONS[name];
+for (const name of bench.options.dimensions) {
+  const sizes = bench.size(DIMENSIONS[name].sizes);
   const results = [];
   for (const size of sizes) {
     const scope = new Scope();
-    results.push(await measure(scope, size));
+    results.push(await DIMENSIONS[name].measure(scope, size));
     await scope.close();
   }
   for (const [at, work] of Object.keys(results[0]).entries()) {
-    const cells = Object.keys(COLUMNS).map((column) => pair(results.map((result) => result[work][column])));
-    printRow([at === 0 ? `${pair(sizes)} ${name}` : "", work, ...cells]);
+    const cells = Object.entries(COLUMNS).map(([figure, title]) => [title, pair(results.map((result) => result[work][figure]))]);
+    bench.printRow({ Growth: at === 0 ? `${pair(sizes)} ${name}` : "", Work: work, ...Object.fromEntries(cells) });
   }
 }
 
@@ -60,7 +64,7 @@ async function measureFiles(scope, count) {
   const [machine] = await startMachines(scope, { count: 1 });
   await forEachNumber(count, (number) => machine.put(`files/${number}`, LARGE_BYTES), 4);
   assert.equal((await untilInShards(machine.folders[0])).length, count);
-  const start = await costOfStart(scope, machine);
+  const start = await costs.ofStart(scope, machine);
   await forEachNumber(count, (number) => machine.assertHolds(`files/${number}`, LARGE_BYTES), 4);
   return { "A start": start };
 }
@@ -70,10 +74,10 @@ async function measureKeys(scope, count) {
   const nameOf = (number) => `keys/${number % FOLDERS}/${number}`;
   await forEachNumber(count, (number) => machines[number % MACHINES].put(nameOf(number), SMALL_BYTES), 64);
   await sleep(SETTLE_MS);
-  const idle = await costOfIdling(scope, machines);
+  const idle = await costs.ofIdling(scope, machines);
   const listFolders = async () => assert.equal((await machines[0].list("keys", { delimiter: "/" })).prefixes.length, FOLDERS);
-  const listing = await costOfRequest(scope, machines, listFolders);
-  const start = await costOfStart(scope, machines[0]);
+  const listing = await costs.ofRequest(scope, machines, listFolders);
+  const start = await costs.ofStart(scope, machines[0]);
   const step = count / 1000;
   await forEachNumber(1000, (number) => machines[0].assertHolds(nameOf(number * step + (number % step)), SMALL_BYTES));
   return { "A start": start, "An idle second": idle, [`A listing of their ${FOLDERS} folders`]: listing };
@@ -87,17 +91,17 @@ async function measureDisks(scope, count) {
   await first.cli.run("bucket", "set", "limited", await first.cli.file(`${USER_RULES}quota = "1Gi"\n`));
   await forEachNumber(20, (number) => first.put(`plain/listed/${number}`, SMALL_BYTES), 1);
   await sleep(SETTLE_MS);
-  const idle = await costOfIdling(scope, machines);
-  const put = await costOfRequest(scope, machines, overwrite(machines, "plain/written"), PUT);
+  const idle = await costs.ofIdling(scope, machines);
+  const put = await costs.ofRequest(scope, machines, overwrite(machines, "plain/written"), PUT);
   const putAsNewUser = (number) => machines[number % MACHINES].put(`limited/users/${number}/first`, SMALL_BYTES, issuer.token(`${number}`));
-  const firstPut = await costOfRequest(scope, machines, putAsNewUser, PUT);
+  const firstPut = await costs.ofRequest(scope, machines, putAsNewUser, PUT);
   await first.assertHolds("limited/users/1/first", SMALL_BYTES);
   const list = async () => assert.equal((await first.list("plain", { prefix: "listed/" })).objects.length, 20);
-  const listing = await costOfRequest(scope, machines, list);
+  const listing = await costs.ofRequest(scope, machines, list);
 
   const watchers = await openWatchers(machines, SPREAD_WATCHERS);
-  const watchedIdle = await costOfIdling(scope, machines);
-  const watchedPut = await costOfRequest(scope, machines, overwrite(machines, "plain/written"), PUT);
+  const watchedIdle = await costs.ofIdling(scope, machines);
+  const watchedPut = await costs.ofRequest(scope, machines, overwrite(machines, "plain/written"), PUT);
   await assertWatchersSeeTheirKeys(machines, watchers);
   return {
     "An idle second": idle,
@@ -118,8 +122,8 @@ async function measureBuckets(scope, count) {
   await until("the buckets exist", async () => (await first.cli.run("bucket", "list")).includes(buckets.at(-1)));
   await forEachNumber(count, (number) => first.put(`${buckets[number]}/key`, SMALL_BYTES));
   await sleep(SETTLE_MS);
-  const idle = await costOfIdling(scope, machines);
-  const scrape = await costOfRequest(scope, machines, () => first.send("GET", "/metrics"), SCRAPE);
+  const idle = await costs.ofIdling(scope, machines);
+  const scrape = await costs.ofRequest(scope, machines, () => first.send("GET", "/metrics"), SCRAPE);
   const metrics = String(await first.send("GET", "/metrics"));
   assert.equal(metrics.match(/^holdfast_bucket_objects\{.*\} 1$/gm).length, count);
   return { "An idle second": idle, "A metrics scrape": scrape };
@@ -128,8 +132,8 @@ async function measureBuckets(scope, count) {
 async function measureWatchers(scope, count) {
   const machines = await startMachines(scope, { count: MACHINES });
   const watchers = await openWatchers(machines, count);
-  const idle = await costOfIdling(scope, machines);
-  const put = await costOfRequest(scope, machines, overwrite(machines, `plain/${watchers[0].prefix}written`), PUT);
+  const idle = await costs.ofIdling(scope, machines);
+  const put = await costs.ofRequest(scope, machines, overwrite(machines, `plain/${watchers[0].prefix}written`), PUT);
   await assertWatchersSeeTheirKeys(machines, watchers);
   return { "An idle second": idle, "A put that one of them sees": put };
 }
@@ -176,8 +180,4 @@ async function assertWatchersSeeTheirKeys(machines, watchers) {
 function pair(values) {
   const format = (value) => value.toLocaleString("en-US", { maximumFractionDigits: value < 10 ? 1 : 0 });
   return values.includes(undefined) ? "" : values.map(format).join(" → ");
-}
-
-function printRow(cells) {
-  console.log(`| ${cells.join(" | ")} |`.replaceAll("|  ", "| "));
 }

@@ -1,7 +1,6 @@
 // Secured processes with any number of disks, on the loopback addresses of a private network namespace. Needs Linux and etcd.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { Agent, request } from "node:http";
@@ -17,15 +16,6 @@ export const CLIENT_PORT = 7070;
 export const PEER_PORT = 7071;
 const ETCD_URL = "http://127.0.0.1:2379";
 const REQUEST_TIMEOUT_MS = 60_000;
-const INSIDE = "IN_NETWORK_NAMESPACE";
-
-/** Runs this script again in its own network, and returns only there. All ports are free there, and all sockets are the script's. */
-export function enterNetworkNamespace() {
-  if (process.env[INSIDE]) return execFileSync("ip", ["link", "set", "lo", "up"]);
-  const options = { stdio: "inherit", env: { ...process.env, [INSIDE]: "1", PATH: `${process.env.PATH}:/usr/sbin` } };
-  const script = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  process.exit(spawnSync("unshare", ["--map-root-user", "--net", ...script], options).status ?? 1);
-}
 
 /** The body of the object `name`, so that a reader needs no copy of it. */
 export const bodyOf = (name, bytes) => Buffer.alloc(bytes, createHash("sha256").update(name).digest());

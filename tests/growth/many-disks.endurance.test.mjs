@@ -7,12 +7,14 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { cpuCounter, longCpuCounter, resourcesOf } from "../bench/processes.mjs";
+import { enterNetworkNamespace } from "../harness/network-namespace.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { binary } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
-import { cpuCounter, holdsFilesIn, longCpuCounter, packetCounter, peerSocketsOf, resourcesOf } from "./counters.mjs";
+import { holdsFilesIn, packetCounter, peerSocketsOf } from "./counters.mjs";
 import { LARGE_BYTES, Load, SMALL_BYTES } from "./load.mjs";
-import { enterNetworkNamespace, startMachines } from "./machines.mjs";
+import { startMachines } from "./machines.mjs";
 
 enterNetworkNamespace();
 
