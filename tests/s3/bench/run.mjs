@@ -1,93 +1,83 @@
 // Compares Holdfast with Garage, SeaweedFS and MinIO, or with another build of itself. Run it by hand, on Linux:
-// docs/performance.md has the commands and the results. Arguments after `--` go to `holdfast-bench s3`.
+// docs/performance.md has the commands and the results.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { resolve } from "node:path";
-import { parseArgs } from "node:util";
 
+import { Benchmark, inOrderOfRound } from "../../bench/driver.mjs";
+import { releaseBuildOf, UsageError } from "../../bench/options.mjs";
+import { enterNetworkNamespace } from "../../harness/network-namespace.mjs";
 import { Scope } from "../../harness/scope.mjs";
-import { quantile } from "../../operations/costs.mjs";
+import { isolateClients } from "../harness/clients.mjs";
+import { baselineOf, HOLDFAST_STORES, printReport } from "./report.mjs";
 import { garage, holdfast, MINIO_HOST, minio, seaweedfs } from "./stores.mjs";
 
 const STORES = { s3: holdfast, native: holdfast, garage, seaweedfs, minio };
-const USAGE = `usage: run.mjs [--stores ${Object.keys(STORES)}] [--nodes 1|3] [--rounds N] [--binary FILE] [--baseline FILE] [--bench FILE] [-- OPTION...]`;
-process.on("uncaughtException", (error) => {
-  console.error(`${error.message}\n${USAGE}`);
-  process.exit(1);
-});
-const { values: options, positionals } = parseArgs({
-  allowPositionals: true,
+const PEER_PROGRAMS = { garage: "garage", seaweedfs: "weed", minio: "minio" };
+
+const bench = Benchmark.fromCommandLine({
+  summary: "Compares Holdfast's S3 and /o/ routes with other stores, or with a baseline.",
   options: {
-    binary: { type: "string", default: "target/release/node" },
-    bench: { type: "string", default: "target/release/holdfast-bench" },
-    help: { type: "boolean" },
-    baseline: { type: "string" },
-    stores: { type: "string" },
-    nodes: { type: "string", default: "3" },
-    rounds: { type: "string", default: "3" },
+    stores: { type: "text", choices: Object.keys(STORES), multiple: true, help: "The stores to measure (default: all that apply)" },
+    nodes: { type: "count", choices: [1, 3], default: 3, help: "Processes of each store" },
+    baseline: { type: "file", help: "Compare with this binary in place of other stores, and mark figures that are over 10 % worse" },
+    bench: { type: "file", default: releaseBuildOf("holdfast-bench"), help: "The load generator" },
+    load: { type: "text", multiple: true, positional: true, help: "An argument of `holdfast-bench s3`, as in `-- --only put-1k --seconds 2`" },
   },
+  check,
 });
-if (options.help) {
-  console.log(USAGE);
-  process.exit(0);
-}
-const known = options.baseline ? ["s3", "native"] : options.nodes === "1" ? ["s3", "native", "minio"] : Object.keys(STORES);
-assert(["1", "3"].includes(options.nodes), "--nodes takes 1 or 3");
-const names = options.stores?.split(",") ?? known;
-assert(names.every((name) => known.includes(name)), `--stores takes some of ${known}`);
-assert(Number(options.rounds) >= 1, "--rounds takes a positive number");
-// It refuses wrong options before it reaches --help.
-execFileSync(resolve(options.bench), ["s3", ...positionals, "--help"], { stdio: "pipe" });
+const { options } = bench;
+const stores = storesOf(options);
+const loadDefaults = bench.size({ full: { rounds: 1 }, smoke: { rounds: 1, seconds: 1, parts: 2 } });
+const isGiven = (name) => options.load.some((argument) => argument.split("=")[0] === `--${name}`);
+const loadFlags = [...Object.entries(loadDefaults).flatMap(([name, value]) => (isGiven(name) ? [] : `--${name}=${value}`)), ...options.load];
 
 // A MinIO cluster refuses loopback addresses. In a network namespace it can have another one, and still reaches nobody.
-if (!process.env.IN_BENCH_NAMESPACE) {
-  const script = `ip link set lo up && ip address add ${MINIO_HOST}/32 dev lo && exec "$@"`;
-  const env = { ...process.env, IN_BENCH_NAMESPACE: "1" };
-  const { status, error } = spawnSync("unshare", ["--map-root-user", "--net", "sh", "-c", script, "sh", ...process.argv], { stdio: "inherit", env });
-  assert.ifError(error);
-  process.exit(status ?? 1);
-}
+enterNetworkNamespace();
+execFileSync("ip", ["address", "add", `${MINIO_HOST}/32`, "dev", "lo"]);
+isolateClients();
 
-const samples = [];
-for (let round = 1; round <= Number(options.rounds); round++) {
-  for (const name of round % 2 ? names : names.toReversed()) {
-    console.error(`round ${round}: ${name}`);
-    samples.push(...(await measure(name, round)));
-  }
-}
-for (const [title, field] of [["per second", "per_second"], ["server CPU, µs each", "cpu_us"], ["KiB written each, by all replicas", "written_kib"]]) {
-  const of = (target, workload) => samples.filter((it) => it.target === target && it.workload === workload).map((it) => it[field]);
-  const cell = (name, workload) => {
-    const [own, baseline] = [name, `${name}-baseline`].map((target) => of(target, workload));
-    if (own.length === 0) return "";
-    if (!options.baseline) return summary(own, 0);
-    return `${summary(own.map((value, at) => value / baseline[at]), 2)} × ${quantile(baseline, 0.5).toFixed(0)}`;
-  };
-  console.log(`\n| ${title} | ${names.join(" | ")} |\n|---|${"---|".repeat(names.length)}`);
-  for (const [workload, unit] of new Map(samples.map((it) => [it.workload, it.unit]))) {
-    console.log(`| ${workload}, ${unit} | ${names.map((name) => cell(name, workload)).join(" | ")} |`);
-  }
-}
+const samples = await bench.alternate(Object.fromEntries(stores.map((store) => [store, (round) => measure(store, round)])));
+printReport(bench, Object.values(samples).flat(2), { stores, hasBaseline: Boolean(options.baseline), together: isGiven("together") });
 
 /** Each round starts a store empty and alone, so that no other store's background work or garbage is in its way. */
-async function measure(name, round) {
-  const sides = [[name, options.binary], [`${name}-baseline`, options.baseline]].filter(([, binary]) => binary);
-  const [scopes, flags] = [[], positionals.some((flag) => flag.startsWith("--rounds")) ? [] : ["--rounds=1"]];
-  for (const [target, binary] of round % 2 ? sides : sides.toReversed()) {
+async function measure(store, round) {
+  console.error(`round ${round}: ${store}`);
+  const targets = [{ name: store, binary: options.binary }];
+  // The load generator takes turns between the two builds in each workload, which keeps a pair's samples seconds apart.
+  if (options.baseline) targets.push({ name: baselineOf(store), binary: options.baseline });
+  const scopes = [];
+  const flags = [];
+  for (const { name, binary } of inOrderOfRound(targets, round)) {
     scopes.unshift(new Scope());
-    const { id, secret, urls, pids } = await STORES[name](scopes[0], resolve(binary), Number(options.nodes));
-    flags.push(`--target=${target},${name === "native" ? "" : id},${secret},${urls}`, `--processes=${target},${pids}`);
+    const { id, secret, urls, pids } = await STORES[store](scopes[0], binary, options.nodes);
+    flags.push(`--target=${name},${store === "native" ? "" : id},${secret},${urls}`, `--processes=${name},${pids}`);
   }
-  const bench = scopes[0].spawn("bench", resolve(options.bench), ["s3", "--json", ...flags, ...positionals]);
-  assert.equal(await bench.exited, 0, scopes.map((scope) => scope.logs()).join("\n"));
+  const load = scopes[0].spawn("bench", options.bench, ["s3", "--json", ...flags, ...loadFlags]);
+  assert.equal(await load.exited, 0, scopes.map((scope) => scope.logs()).join("\n"));
   for (const scope of scopes) await scope.close();
   execFileSync("sync");
-  return JSON.parse(bench.stdout);
+  return JSON.parse(load.stdout);
 }
 
-/** The median, and the quartiles. */
-function summary(values, digits) {
-  const [median, low, high] = [0.5, 0.25, 0.75].map((share) => quantile(values, share).toFixed(digits));
-  return `${median} (${low} to ${high})`;
+function applicableStores({ baseline, nodes }) {
+  if (baseline) return HOLDFAST_STORES;
+  return nodes === 1 ? [...HOLDFAST_STORES, "minio"] : Object.keys(STORES);
+}
+
+function storesOf(options) {
+  return options.stores.length > 0 ? options.stores : applicableStores(options);
+}
+
+/** Finds mistakes before the first store has run for minutes. */
+function check(options) {
+  const applicable = applicableStores(options);
+  for (const store of storesOf(options)) {
+    if (!applicable.includes(store)) throw new UsageError(`with ${options.baseline ? "--baseline" : "--nodes 1"}, --stores takes some of ${applicable}`);
+    const program = PEER_PROGRAMS[store];
+    if (program && spawnSync("sh", ["-c", `command -v ${program}`]).status !== 0) throw new UsageError(`the store ${store} needs \`${program}\` on PATH`);
+  }
+  // The load generator refuses wrong options before it reaches --help.
+  const { status, stderr, error } = spawnSync(options.bench, ["s3", ...options.load, "--help"], { encoding: "utf8" });
+  if (status !== 0) throw new UsageError(`the load generator fails: ${error?.message ?? stderr.split("\n")[0]}`);
 }
