@@ -1,7 +1,7 @@
 // Times a page's first listing in Chromium at 1 Mbit/s and 150 ms, from the start of the navigation, with an empty cache.
 //
 // Vite builds each page, which is served with gzip. Every client lists 20 files from another origin, with a token. Supabase's
-// client gets a fixed reply from a stand-in. The argument is a folder in which `@supabase/storage-js` and `vite` are installed.
+// client gets a fixed reply from a stand-in.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -9,24 +9,31 @@ import { once } from "node:events";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
-import { extname, join, resolve } from "node:path";
+import { extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 
+import { Benchmark } from "../bench/driver.mjs";
+import { byFigure, median, pairedRatios } from "../bench/statistics.mjs";
+import { formatFigure, formatRatio, formatSamples } from "../bench/table.mjs";
 import { launchChromium } from "../harness/browsers.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { BUCKET, SecuredNode } from "../harness/secured-node.mjs";
-import { binary } from "../harness/settings.mjs";
 
-const [FILES, RUNS, FOLDER] = [20, 7, "users/ann/"];
+const bench = Benchmark.fromCommandLine({
+  summary: "Compares the time to a page's first listing with that of Supabase's client.",
+  rounds: 7,
+  options: { peers: { type: "folder", required: true, positional: true, help: "Where @supabase/storage-js and vite are installed" } },
+});
+const FILES = 20;
+const FOLDER = "users/ann/";
 const LINK = { offline: false, latency: 150, downloadThroughput: 125_000, uploadThroughput: 125_000 };
 const TYPES = { ".html": "text/html", ".js": "text/javascript", ".wasm": "application/wasm" };
 
-assert(process.argv[2], "usage: node first-load-bench.mjs <folder with node_modules>");
-const installed = resolve(process.argv[2], "node_modules");
+const installed = join(bench.options.peers, "node_modules");
 const { build } = await import(createRequire(installed).resolve("vite"));
 const scope = new Scope();
-const node = await SecuredNode.start(scope, binary);
+const node = await SecuredNode.start(scope, bench.options.binary);
 const token = node.issuer.token("ann");
 const names = Array.from({ length: FILES }, (_, at) => `photo-${at}.jpg`);
 for (const name of names) await node.put(FOLDER + name, name);
@@ -49,15 +56,16 @@ const PAGES = {
 mkdirSync(join(scope.folder, "node_modules"));
 symlinkSync(join(installed, "@supabase"), join(scope.folder, "node_modules/@supabase"));
 symlinkSync(fileURLToPath(new URL("../../client-wasm/js", import.meta.url)), join(scope.folder, "node_modules/holdfast"));
-const sites = [];
-for (const [name, script] of Object.entries(PAGES)) sites.push({ name, url: await deploy(script), runs: [] });
-sites.push({ name: "watch, part preloaded", url: await deploy(PAGES.watch, "browser-watch"), runs: [] });
+const urls = {};
+for (const [name, script] of Object.entries(PAGES)) urls[name] = await deploy(script);
+urls["watch, part preloaded"] = await deploy(PAGES.watch, "browser-watch");
 const browser = await launchChromium(scope);
-for (let run = 0; run < RUNS; run++) {
-  for (const { url, runs } of sites) runs.push(await visit(url));
+const visits = await bench.alternate(Object.fromEntries(Object.entries(urls).map(([name, url]) => [name, () => visit(url)])));
+for (const [name, samples] of Object.entries(visits)) {
+  const { ms, bytes } = byFigure(samples);
+  const ratios = pairedRatios(ms, byFigure(visits.supabase).ms);
+  bench.printSamples(name, { ms }, { "÷ supabase": formatSamples(ratios, formatRatio), "Code, kB with gzip": formatFigure(median(bytes) / 1000) });
 }
-const median = ({ runs }) => runs.sort((a, b) => a.ms - b.ms)[RUNS >> 1];
-console.table(sites.map((site) => ({ page: site.name, ...median(site), min: site.runs[0].ms, ratio: (median(site).ms / median(sites[0]).ms).toFixed(2) })));
 await scope.close();
 
 async function deploy(script, preloaded) {

@@ -1,66 +1,78 @@
-// Measures watches on three open nodes on loopback, and prints JSON. Linux only; needs `ulimit -n` above --watchers.
+// Measures watches on three open nodes on loopback. Linux only; needs `ulimit -n` above --watchers.
 //
 // Each idle watcher has its own HTTP/1.1 connection and prefix, all on the first node and in the bucket that is written.
-// Puts are measured before, with and after the watchers, so the two baselines show the noise.
+// Puts are measured before, with and after the watchers, so the two baselines show the noise. Each round starts a new cluster,
+// since a node keeps the memory that earlier watchers have freed.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { request } from "node:http";
-import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 
 import { Store } from "../../client-wasm/js/dist/inline.js";
+import { Benchmark } from "../bench/driver.mjs";
+import { resourcesOf } from "../bench/processes.mjs";
+import { cpuPerTimedPut } from "../bench/requests.mjs";
+import { byFigure, mean, median, quantile } from "../bench/statistics.mjs";
 import { launchChromium } from "../harness/browsers.mjs";
 import { startCluster } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
+import { forEachNumber } from "../harness/server.mjs";
 import { within } from "../harness/wait.mjs";
 import { serve } from "./serve.mjs";
 
+const bench = Benchmark.fromCommandLine({
+  summary: "Measures how soon another tab sees a put, and what idle watchers cost.",
+  options: {
+    watchers: { type: "count", default: 5000, smoke: 20, help: "Idle watchers" },
+    samples: { type: "count", default: 500, smoke: 10, help: "Puts whose latency is measured in a round" },
+    // Ten seconds include one heartbeat to every watcher.
+    seconds: { type: "number", default: 10, smoke: 0.3, help: "Length of each measurement of the puts' CPU time" },
+  },
+});
+const { binary, watchers, samples, seconds } = bench.options;
 const BUCKET = "bench";
 const CONCURRENCY = 16;
-const TICKS_PER_SECOND = Number(execFileSync("getconf", ["CLK_TCK"]));
+const SETTLE_MS = bench.size({ full: 2_000, smoke: 0 });
 
-const option = (value) => ({ type: "string", default: value });
-// Ten seconds include one heartbeat to every watcher.
-const { values } = parseArgs({ options: { node: option(""), watchers: option("5000"), samples: option("500"), seconds: option("10") } });
-assert(values.node, "usage: node watch-bench.mjs --node <binary> [--watchers 5000] [--samples 500] [--seconds 10]");
-const [watchers, samples, seconds] = [values.watchers, values.samples, values.seconds].map(Number);
-const rounded = (value) => Math.round(value * 10) / 10;
-const concurrently = (work) => Promise.all(Array.from({ length: CONCURRENCY }, work));
-
-const scope = new Scope();
-const nodes = await startCluster(scope, resolve(values.node), () => ["--registry-dir=registry"]);
-const pids = nodePids();
-// One store for each writer, so that puts are not batched.
-const stores = await concurrently(() => new Store({ bucket: BUCKET, endpoints: nodes[0].url }));
-
-await measurePuts(seconds / 2);
-const ackToOtherTabMs = await within(300_000, "the latency run", measureLatency());
-const before = await measurePuts(seconds);
-const rssBefore = pids.map(rssMiB);
-const streams = await within(300_000, "opening the watchers", openWatchers());
-await sleep(2_000);
-const rssWatched = pids.map(rssMiB);
-const watched = await measurePuts(seconds);
-assert(streams.every((stream) => !stream.closed), "the node has ended some watches");
-for (const stream of streams) stream.destroy();
-await sleep(2_000);
-const after = await measurePuts(seconds);
-
-console.log(JSON.stringify({
-  ackToOtherTabMs,
-  watchers,
-  rssMiB: { before: rssBefore, watched: rssWatched, servingNodeGrowth: rounded(rssWatched[0] - rssBefore[0]) },
-  unrelatedPuts: { before, watched, after, cpuOverheadPercent: rounded((200 * watched.cpuUsPerPut) / (before.cpuUsPerPut + after.cpuUsPerPut) - 100) },
-}, null, 2));
-await scope.close();
+const { latency, rssBefore, rssGrowth, cpu } = byFigure(await bench.repeat(measureRound));
+bench.printSamples(`Acknowledgement to another tab, ${samples} puts`, byFigure(latency));
+bench.printSamples("RSS without watchers, MiB", byFigure(rssBefore));
+bench.printSamples(`RSS that ${watchers} watchers add, MiB`, byFigure(rssGrowth));
+bench.printSamples("CPU of all nodes per unrelated put, µs", byFigure(cpu));
+bench.printComparison("CPU of all nodes per unrelated put, µs", {
+  watched: cpu.map(({ watched }) => watched),
+  unwatched: cpu.map(({ before, after }) => mean([before, after])),
+});
 process.exit(0);
 
+async function measureRound() {
+  const scope = new Scope();
+  const nodes = await startCluster(scope, binary, () => ["--registry-dir=registry"]);
+  // One store for each writer, so that puts are not batched.
+  const stores = Array.from({ length: CONCURRENCY }, () => new Store({ bucket: BUCKET, endpoints: nodes[0].url }));
+  const measurePuts = (seconds) => cpuPerTimedPut(nodes, { stores, prefix: "unrelated/", seconds });
+  const rssMiBAbove = (earlier) => Object.fromEntries(nodes.map((node) => [node.name, resourcesOf(node).rssMiB - (earlier?.[node.name] ?? 0)]));
+
+  await measurePuts(seconds / 2);
+  const latency = await within(300_000, "the latency run", measureLatency(scope, nodes));
+  const before = await measurePuts(seconds);
+  const rssBefore = rssMiBAbove();
+  const streams = await within(300_000, "opening the watchers", openWatchers(nodes[0]));
+  await sleep(SETTLE_MS);
+  const rssGrowth = rssMiBAbove(rssBefore);
+  const watched = await measurePuts(seconds);
+  assert(streams.every((stream) => !stream.closed), "the node has ended some watches");
+  for (const stream of streams) stream.destroy();
+  await sleep(SETTLE_MS);
+  const after = await measurePuts(seconds);
+  for (const store of stores) store.close();
+  await scope.close();
+  return { latency, rssBefore, rssGrowth, cpu: { before, watched, after } };
+}
+
 /** Back-to-back puts in one tab, watched in another. Negative if the change arrives before the acknowledgement. */
-async function measureLatency() {
+async function measureLatency(scope, nodes) {
   const [site, browser] = await Promise.all([serve(), launchChromium(scope)]);
   const [writer, reader] = await Promise.all(nodes.slice(0, 2).map(async ({ url }) => {
     const page = await browser.newPage();
@@ -89,55 +101,26 @@ async function measureLatency() {
   const arrived = await reader.evaluate(() => arrivals);
   await browser.close();
   site.close();
-  const delays = acks.map(([key, time]) => arrived[key] - time).sort((a, b) => a - b);
-  const quantile = (fraction) => delays[Math.ceil(fraction * samples) - 1];
-  return { samples, p50: quantile(0.5), p99: quantile(0.99), max: quantile(1) };
+  const delays = acks.map(([key, time]) => arrived[key] - time);
+  return { "p50, ms": median(delays), "p99, ms": quantile(delays, 0.99), "Max, ms": quantile(delays, 1) };
 }
 
-/** The CPU time is that of all three nodes. */
-async function measurePuts(durationSeconds) {
-  const [began, end, body] = [cpuSeconds(), performance.now() + durationSeconds * 1000, new Uint8Array(1024)];
-  let puts = 0;
-  await Promise.all(stores.map(async (store) => {
-    while (performance.now() < end) await store.put(`unrelated/${puts++ % 2_000}`, body);
-  }));
-  return { puts, cpuUsPerPut: rounded(((cpuSeconds() - began) * 1e6) / puts) };
-}
-
-async function openWatchers() {
+async function openWatchers(node) {
   const opened = [];
-  let next = 0;
-  await concurrently(async () => {
-    while (next < watchers) opened.push(await openWatcher(`idle/${next++}/`));
-  });
+  await forEachNumber(watchers, async (number) => opened.push(await openWatcher(node, `idle/${number}/`)), CONCURRENCY);
   return opened;
 }
 
 /** Resolves once the prefix is listed. The package would put 64 prefixes on one stream. */
-async function openWatcher(prefix) {
+async function openWatcher(node, prefix) {
   const field = (number, bytes) => [number * 8 + 2, bytes.length, ...bytes];
   const message = field(1, [...field(1, Buffer.from(BUCKET)), ...field(2, Buffer.from(prefix))]);
   const options = { method: "POST", agent: false, headers: { "content-type": "application/grpc-web+proto" } };
-  const sent = request(`${nodes[0].url}/holdfast.v1.Watch/Watch`, options).end(Buffer.from([0, 0, 0, 0, message.length, ...message]));
+  const sent = request(`${node.url}/holdfast.v1.Watch/Watch`, options).end(Buffer.from([0, 0, 0, 0, message.length, ...message]));
   const [response] = await once(sent, "response");
   const listed = Buffer.from([3 * 8, 1]);
   return new Promise((onListed, onError) => {
     response.on("data", (bytes) => bytes.includes(listed) && onListed(response));
     response.on("close", () => onError(new Error(`the watch of ${prefix} ended: ${response.headers["grpc-message"]}`)));
   });
-}
-
-function nodePids() {
-  const children = execFileSync("ps", ["-ww", "-o", "pid=,args=", "--ppid", String(process.pid)], { encoding: "utf8" }).split("\n");
-  return nodes.map(({ address }) => Number.parseInt(children.find((line) => line.includes(address)), 10));
-}
-
-function rssMiB(pid) {
-  return rounded(readFileSync(`/proc/${pid}/status`, "utf8").match(/VmRSS:\s*(\d+)/)[1] / 1024);
-}
-
-/** The sum of utime and stime: see proc_pid_stat(5). */
-function cpuSeconds() {
-  const ticks = pids.flatMap((pid) => readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1).split(" ").slice(11, 13));
-  return ticks.reduce((sum, each) => sum + Number(each), 0) / TICKS_PER_SECOND;
 }

@@ -1,48 +1,44 @@
-// The cost of encryption on one node: HOLDFAST_NODE_BIN=target/release/node node tests/encryption/bench.mjs [--smoke] [OTHER_BINARY]
-// Each ratio is the first side's over the second's. Gets come from the page cache.
+// The cost of encryption on one node. Gets come from the page cache.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { get as httpGet } from "node:http";
-import { resolve } from "node:path";
 import { finished } from "node:stream/promises";
-import { parseArgs } from "node:util";
 
+import { Benchmark, secondsOf } from "../bench/driver.mjs";
+import { cpuPerOperation, get, overwrite, SHORT_ROUNDS, startOpenNode } from "../bench/requests.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, MIB } from "../harness/server.mjs";
-import { binary } from "../harness/settings.mjs";
-import { compare, get, overwrite, quantile, startMeasured } from "../operations/costs.mjs";
 import { KEY, secret, writeKeys } from "./folders.mjs";
 
-const { values: { smoke }, positionals: [other] } = parseArgs({ options: { smoke: { type: "boolean" } }, allowPositionals: true });
-const [SMALL_PAIRS, LARGE_PAIRS, GETS] = smoke ? [1, 1, 2] : [61, 15, 16];
+const bench = Benchmark.fromCommandLine({
+  summary: "Compares an encrypted node with a plain one.",
+  rounds: SHORT_ROUNDS,
+  options: { baseline: { type: "file", positional: true, help: "Also compare a plain node with one of this binary" } },
+});
+const LARGE_ROUNDS = 15;
+const GETS = bench.size({ full: 16, smoke: 2 });
 const LARGE_MIB = 16;
 const LARGE = randomBytes(LARGE_MIB * MIB);
 
-await measure("Encrypted against plain", [binary, [KEY]], [binary]);
-if (other) await measure(`Plain against ${other}`, [binary], [resolve(other)]);
+await measure({ encrypted: { flags: [KEY] }, plain: {} });
+if (bench.options.baseline) await measure({ plain: {}, baseline: { binary: bench.options.baseline } });
 
-async function measure(title, ...sides) {
-  console.log(title);
+/** `setups` maps each side's name to the options of its node. */
+async function measure(setups) {
   const scope = new Scope();
   writeKeys(scope, secret());
-  const nodes = await Promise.all(sides.map((side, at) => startMeasured(scope, `node-${at}`, ...side)));
-  const cpu = (name, operation, options) => compare(`  CPU per ${name}`, nodes.map((node) => [node, operation]), options);
-  await cpu("1 KiB put", overwrite("bench"), { pairs: SMALL_PAIRS });
-  await cpu("1 KiB get", get("bench"), { pairs: SMALL_PAIRS });
-  await cpu(`${LARGE_MIB} MiB put`, (node) => node.send("PUT", "bench/large", LARGE), { pairs: LARGE_PAIRS, operations: 1 });
-  await cpu(`${LARGE_MIB} MiB get`, download, { pairs: LARGE_PAIRS, operations: 2 });
+  const nodes = await Promise.all(Object.entries(setups).map(async ([name, setup]) => [name, await startOpenNode(scope, name, setup)]));
+  const sides = (sideOf) => Object.fromEntries(nodes.map(([name, node]) => [name, sideOf(node)]));
+  const compareCpu = (name, operationOn, { rounds, operations } = {}) =>
+    bench.compare(`CPU per ${name}, µs`, sides((node) => cpuPerOperation([node], operationOn(node), { operations })), { rounds, warmUp: true });
 
-  const rates = [[], []];
-  for (let pair = 0; pair < LARGE_PAIRS; pair++) {
-    for (const side of pair % 2 ? [0, 1] : [1, 0]) {
-      const began = performance.now();
-      await forEachNumber(GETS, () => download(nodes[side]), 2);
-      rates[side].push((1000 * GETS * LARGE_MIB) / (performance.now() - began));
-    }
-  }
-  const [first, second] = rates.map((values) => Math.round(quantile(values, 0.5)));
-  console.log(`  Rate of ${LARGE_MIB} MiB gets, two in flight: ${(first / second).toFixed(2)} (${first} and ${second} MiB/s)`);
+  await compareCpu("1 KiB put", (node) => overwrite(node, "bench"));
+  await compareCpu("1 KiB get", (node) => get(node, "bench"));
+  await compareCpu(`${LARGE_MIB} MiB put`, (node) => () => node.send("PUT", "bench/large", LARGE), { rounds: LARGE_ROUNDS, operations: 1 });
+  await compareCpu(`${LARGE_MIB} MiB get`, (node) => () => download(node), { rounds: LARGE_ROUNDS, operations: 2 });
+  const rateOf = (node) => async () => (GETS * LARGE_MIB) / (await secondsOf(() => forEachNumber(GETS, () => download(node), 2)));
+  await bench.compare(`Rate of ${LARGE_MIB} MiB gets, two in flight, MiB/s`, sides(rateOf), { rounds: LARGE_ROUNDS });
   await scope.close();
 }
 

@@ -1,18 +1,22 @@
 // Measures a mirror between two secured nodes on loopback: the first copy, the lag, and the cost to the source. Needs Linux and rclone.
-//
-//   HOLDFAST_NODE_BIN=target/release/node node tests/mirror/bench.mjs [SCALE]
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Benchmark, secondsOf } from "../bench/driver.mjs";
+import { ROUNDS_MIN } from "../bench/options.mjs";
+import { cpuCounter } from "../bench/processes.mjs";
+import { byFigure, median, quantile } from "../bench/statistics.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { MIB } from "../harness/server.mjs";
-import { nanosecondsOf, quantile } from "../operations/costs.mjs";
 import { fill, Mirror, setBucket, startSites } from "./sites.mjs";
 
-const scaled = (count) => Math.ceil(count * Number(process.argv[2] ?? 1));
-const median = (values) => quantile(values, 0.5);
+const bench = Benchmark.fromCommandLine({
+  summary: "Measures a mirror's first copy against `rclone sync`, its lag, and its cost to the source.",
+  options: { scale: { type: "number", default: 1, smoke: 0.01, positional: true, help: "Multiplies the numbers of objects and of short rounds" } },
+});
+const scaled = (count) => Math.ceil(count * bench.options.scale);
 const BODY = randomBytes(4096);
 
 const scope = new Scope();
@@ -23,28 +27,24 @@ await firstCopy("large", scaled(16), randomBytes(16 * MIB));
 for (const bucket of ["followed", "plain"]) await setBucket(a, bucket, "");
 const follower = await mirror.follow("--bucket=followed");
 await lag(scaled(2000));
-await sourceCost(scaled(15), 200);
+await sourceCost({ rounds: Math.max(scaled(15), ROUNDS_MIN), count: 200 });
 await scope.close();
 
-/** The median of three rounds in alternating order. rclone gets 16 transfers in place of its default of 4. */
+/** rclone gets 16 transfers in place of its default of 4. */
 async function firstCopy(name, count, body) {
   const remote = ({ url, s3 }) => s3.config.credentials().then((key) => `:s3,provider=Other,endpoint='${url}',access_key_id=${key.accessKeyId},secret_access_key=${key.secretAccessKey}:`);
-  const [from, to] = [await remote(a), await remote(b)];
-  const copiers = [
-    (bucket) => mirror.spawn(`--bucket=${bucket}`),
-    (bucket) => scope.spawn("rclone", "rclone", ["sync", "--config=", "--transfers=16", from + bucket, `${to}${bucket}-rclone`]),
-  ];
-  const seconds = [[], []];
-  for (let round = 0; round < 3; round++) {
-    await fill(a, `${name}${round}/`, count, body);
-    for (const side of round % 2 ? [1, 0] : [0, 1]) {
-      const [startMs, program] = [performance.now(), copiers[side](name + round)];
-      assert.equal(await program.exited, 0, program.stderr);
-      seconds[side].push((performance.now() - startMs) / 1000);
-    }
-  }
-  const [own, rclone] = seconds.map(median);
-  console.log(`first copy of ${count} × ${body.length / 1024} KiB: mirror ${own.toFixed(2)} s, rclone sync ${rclone.toFixed(2)} s, ratio ${(own / rclone).toFixed(2)}`);
+  const from = await remote(a);
+  const to = await remote(b);
+  const side = (spawn) => (round) => secondsOf(async () => {
+    const program = spawn(name + round);
+    assert.equal(await program.exited, 0, program.stderr);
+  });
+  const sides = {
+    mirror: side((bucket) => mirror.spawn(`--bucket=${bucket}`)),
+    "rclone sync": side((bucket) => scope.spawn("rclone", "rclone", ["sync", "--config=", "--transfers=16", from + bucket, `${to}${bucket}-rclone`])),
+  };
+  const beforeRound = (round) => fill(a, `${name}${round}/`, count, body);
+  await bench.compare(`First copy of ${count} × ${body.length / 1024} KiB, seconds`, sides, { beforeRound });
 }
 
 /** From a put's acknowledgement until the target serves it, polled every 50 ms. Puts start on schedule, however slow the earlier ones are. */
@@ -59,31 +59,34 @@ async function lag(count) {
     return performance.now() - startMs;
   };
   await measure("first");
-  const lags = await Promise.all(Array.from({ length: count }, (_, number) => sleep(10 * number, number).then(measure)));
-  console.log(`lag of ${count} puts at 100 a second: p50 ${Math.round(median(lags))} ms, p99 ${Math.round(quantile(lags, 0.99))} ms`);
+  const samples = await bench.repeat(async (round) => {
+    const lags = await Promise.all(Array.from({ length: count }, (_, number) => sleep(10 * number, `${round}-${number}`).then(measure)));
+    return { "p50, ms": median(lags), "p99, ms": quantile(lags, 0.99) };
+  });
+  bench.printSamples(`Lag of ${count} puts at 100 a second`, byFigure(samples));
 }
 
 /** The follower is suspended during the puts, which separates their cost, with the watch's, from that of its reads. */
-async function sourceCost(turns, count) {
+async function sourceCost({ rounds, count }) {
   const micros = async (action) => {
-    const before = nanosecondsOf(a.program);
+    const cpuMs = cpuCounter([a]);
     await action();
     // The watch sends its last batch.
     await sleep(150);
-    return (nanosecondsOf(a.program) - before) / count / 1000;
+    return (1000 * cpuMs()) / count;
   };
-  const costs = { plain: [], followed: [], reads: [] };
-  for (let turn = 0; turn < turns; turn++) {
-    const copied = await follower.metric("copied_total", "followed");
+  const puts = (bucket) => (round) => micros(() => fill(a, `${bucket}/${round}/`, count, BODY));
+  const reads = [];
+  let copied;
+  const suspend = async () => {
+    copied = await follower.metric("copied_total", "followed");
     follower.kill("SIGSTOP");
-    for (const bucket of turn % 2 ? ["plain", "followed"] : ["followed", "plain"]) costs[bucket].push(await micros(() => fill(a, `${bucket}/${turn}/`, count, BODY)));
-    const catchUp = () => {
-      follower.kill("SIGCONT");
-      return follower.until("it has caught up", async () => (await follower.metric("copied_total", "followed")) >= copied + count);
-    };
-    costs.reads.push(await micros(catchUp));
-  }
-  const [plain, followed, reads] = Object.values(costs).map((values) => Math.round(median(values)));
-  const ratio = median(costs.followed.map((cost, turn) => cost / costs.plain[turn])).toFixed(2);
-  console.log(`source CPU per put: ${plain} µs without a follower, ${followed} µs with one, median ratio ${ratio}; its reads add ${reads} µs`);
+  };
+  const catchUp = () => {
+    follower.kill("SIGCONT");
+    return follower.until("it has caught up", async () => (await follower.metric("copied_total", "followed")) >= copied + count);
+  };
+  const afterRound = async () => reads.push(await micros(catchUp));
+  await bench.compare("Source CPU per put, µs", { followed: puts("followed"), plain: puts("plain") }, { rounds, beforeRound: suspend, afterRound });
+  bench.printSamples("Source CPU per put, µs", { "The follower's reads": reads });
 }

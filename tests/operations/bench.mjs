@@ -1,87 +1,67 @@
-// Measures a backup against a listing and `rclone copy`. With the variable BASELINE, the path of another binary, it also
-// compares the two binaries' CPU for small objects. Run it by hand: docs/performance.md has the results.
+// Measures a backup against a listing and `rclone copy`. Run it by hand: docs/performance.md has the results.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { Agent, request } from "node:http";
-import { text } from "node:stream/consumers";
 
-import { createSecrets, StorageNode } from "../harness/cluster.mjs";
+import { Benchmark, secondsOf } from "../bench/driver.mjs";
+import { longCpuCounter } from "../bench/processes.mjs";
+import { objectSender, startOpenNode } from "../bench/requests.mjs";
+import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, MIB, Server } from "../harness/server.mjs";
-import { binary } from "../harness/settings.mjs";
-import { untilServing } from "../harness/wait.mjs";
 
-const SETS = { small: [20_000, 1024], large: [100, 4 * MIB] };
-const PAIRS = 15;
-const OPERATIONS = 10_000;
+const bench = Benchmark.fromCommandLine({
+  summary: "Compares a backup with a listing and with `rclone copy`.",
+  options: { baseline: { type: "file", variable: "BASELINE", help: "Also compare the CPU time for small objects with this binary's" } },
+});
+const SETS = {
+  small: { count: bench.size({ full: 20_000, smoke: 50 }), bytes: 1024 },
+  large: { count: bench.size({ full: 100, smoke: 2 }), bytes: 4 * MIB },
+};
+const CPU_ROUNDS = 15;
+const PUTS_AND_GETS = bench.size({ full: 5_000, smoke: 100 });
 
 const scope = new Scope();
-const agent = new Agent({ keepAlive: true });
-const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1];
-
-async function send(method, url, body, headers) {
-  const response = await new Promise((resolve, reject) => request(url, { method, agent, headers }, resolve).on("error", reject).end(body));
-  assert.equal(response.statusCode, 200, await text(response));
-}
-
-/** The median of three runs, in seconds. */
-async function time(action) {
-  const seconds = [];
-  for (const run of [1, 2, 3]) {
-    const began = performance.now();
-    await action(run);
-    seconds.push((performance.now() - began) / 1000);
-  }
-  return median(seconds).toFixed(2);
-}
+await measureBackups();
+if (bench.options.baseline) await compareCpu();
+await scope.close();
 
 async function measureBackups() {
   const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
   const { id, token } = await server.json("key", "create", "rclone");
   const s3 = ["--s3-provider=Other", `--s3-endpoint=${server.url}`, `--s3-access-key-id=${id}`, `--s3-secret-access-key=${token}`];
-  for (const [bucket, [count, bytes]] of Object.entries(SETS)) {
-    const headers = { authorization: `Bearer ${token}` };
-    await forEachNumber(count, (number) => send("PUT", `${server.url}/o/${bucket}/${number}`, randomBytes(bytes), headers));
+  const send = objectSender(scope, server.url, { authorization: `Bearer ${token}` });
+  const copyWithRclone = async (bucket, folder) => {
+    const copy = ["rclone", "copy", ...s3, "--transfers=16", `:s3:${bucket}`, folder];
+    const program = scope.spawn("rclone", "env", ["-u", "AWS_CA_BUNDLE", "AWS_EC2_METADATA_DISABLED=true", ...copy]);
+    assert.equal(await program.exited, 0, program.stderr);
     // A backup ends with a sync, so rclone gets one too.
-    const rclone = await time(async (run) => {
-      const copy = ["rclone", "copy", ...s3, "--transfers=16", `:s3:${bucket}`, `copy-${bucket}-${run}`];
-      const program = scope.spawn("rclone", "env", ["-u", "AWS_CA_BUNDLE", "AWS_EC2_METADATA_DISABLED=true", ...copy]);
-      assert.equal(await program.exited, 0, program.stderr);
-      await scope.spawn("sync", "sync", ["-f", "."]).exited;
+    await scope.spawn("sync", "sync", ["-f", "."]).exited;
+  };
+  for (const [bucket, { count, bytes }] of Object.entries(SETS)) {
+    await forEachNumber(count, (number) => send("PUT", `${bucket}/${number}`, randomBytes(bytes)));
+    const seconds = await bench.alternate({
+      "rclone copy": (round) => secondsOf(() => copyWithRclone(bucket, `copy-${bucket}-${round}`)),
+      "First backup": (round) => secondsOf(() => server.cli.run("backup", `backup-${bucket}-${round}`, bucket)),
+      // Round 1 runs the sides in this order, so its backup exists by now.
+      "Without changes": () => secondsOf(() => server.cli.run("backup", `backup-${bucket}-1`, bucket)),
+      Listing: () => secondsOf(() => server.cli.run("ls", "--recursive", bucket)),
     });
-    const first = await time((run) => server.cli.run("backup", `backup-${bucket}-${run}`, bucket));
-    const unchanged = await time(() => server.cli.run("backup", `backup-${bucket}-1`, bucket));
-    const listing = await time(() => server.cli.run("ls", "--recursive", bucket));
-    console.log(`${count} × ${bytes} bytes, in seconds:`, { rclone, first, listing, unchanged });
+    bench.printSamples(`${count} × ${bytes / 1024} KiB, seconds`, seconds);
   }
   await server.stop();
 }
 
-async function compareCpu(binaries) {
-  const nodes = [];
-  for (const [number, binary] of binaries.entries()) {
-    const node = await StorageNode.create(scope, `node-${number}`, []);
-    nodes.push({ url: node.url, program: node.spawn(binary) });
-    await untilServing(nodes.at(-1).program, `${node.url}/readyz`);
-  }
-  const body = randomBytes(1024);
-  async function ticksOfRound({ url, program }) {
-    const ticks = () => readFileSync(`/proc/${program.pid}/stat`, "utf8").split(" ").slice(13, 15).reduce((sum, field) => sum + Number(field), 0);
-    const before = ticks();
-    await forEachNumber(OPERATIONS / 2, async (number) => {
-      await send("PUT", `${url}/o/b/${number % 1000}`, body);
-      await send("GET", `${url}/o/b/${number % 1000}`);
+async function compareCpu() {
+  const putAndGet = (node) => async () => {
+    const cpuSeconds = longCpuCounter([node]);
+    await forEachNumber(PUTS_AND_GETS, async (number) => {
+      await node.send("PUT", `b/${number % 1000}`);
+      await node.send("GET", `b/${number % 1000}`);
     });
-    return ticks() - before;
-  }
-  const ratios = [];
-  for (let pair = 0; pair < PAIRS; pair++) ratios.push((await ticksOfRound(nodes[0])) / (await ticksOfRound(nodes[1])));
-  console.log("CPU ÷ baseline:", { median: median(ratios), least: Math.min(...ratios), most: Math.max(...ratios) });
+    return (cpuSeconds() * 1e6) / PUTS_AND_GETS;
+  };
+  const current = await startOpenNode(scope, "current");
+  const baseline = await startOpenNode(scope, "baseline", { binary: bench.options.baseline });
+  await bench.compare("CPU per put and get of 1 KiB, µs", { current: putAndGet(current), baseline: putAndGet(baseline) }, { rounds: CPU_ROUNDS });
 }
-
-await measureBackups();
-if (process.env.BASELINE) await compareCpu([binary, process.env.BASELINE]);
-agent.destroy();
-await scope.close();

@@ -2,55 +2,64 @@
 // Run it by hand, on Linux: docs/performance.md has the results.
 
 import assert from "node:assert/strict";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 
+import { Benchmark } from "../bench/driver.mjs";
+import { cpuCounter } from "../bench/processes.mjs";
+import { cpuPerOperation, startOpenNode } from "../bench/requests.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber } from "../harness/server.mjs";
-import { binary } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
-import { compare, startMeasured } from "./costs.mjs";
 
-const DELETES = 50_000;
-const IDLE_S = 20;
+const bench = Benchmark.fromCommandLine({
+  summary: "Compares two binaries: a listing behind many deleted keys, and idle watchers.",
+  options: {
+    baseline: { type: "file", required: true, help: "The binary to compare with" },
+    nodes: { type: "count", default: 9, smoke: 3, help: "Nodes of the cluster with idle watchers" },
+  },
+});
+const { binary, baseline, nodes } = bench.options;
+const DELETES = bench.size({ full: 50_000, smoke: 100 });
+const LISTING_ROUNDS = 31;
+const IDLE_S = bench.size({ full: 20, smoke: 1 });
 /** Until the checkpoint after the last write. */
-const SETTLE_MS = 8000;
-const { baseline, nodes } = parseArgs({
-  options: { baseline: { type: "string" }, nodes: { type: "string", default: "9" } },
-}).values;
-assert(baseline, "--baseline BINARY is needed");
-const binaries = [binary, resolve(baseline)];
+const SETTLE_MS = bench.size({ full: 8000, smoke: 0 });
 
 const scope = new Scope();
-const sides = [];
-for (const binary of binaries) {
-  const cluster = await start(scope, `side-${sides.length}`, binary, 3);
-  const { send } = cluster.members[0];
+const listings = { current: await prepareListing(scope, "current", binary), baseline: await prepareListing(scope, "baseline", baseline) };
+await sleep(SETTLE_MS);
+await bench.compare(`CPU per listing after ${DELETES} deletes, µs`, listings, { rounds: LISTING_ROUNDS, warmUp: true });
+await scope.close();
+await bench.compare("CPU per idle second and node with watchers, ms", { current: () => measureIdling(binary), baseline: () => measureIdling(baseline) });
+
+async function prepareListing(scope, name, binary) {
+  const members = await start(scope, name, { binary, count: 3 });
+  const { send } = members[0];
   for (const method of ["PUT", "DELETE"]) await forEachNumber(DELETES, (number) => send(method, `queue/job-${number}`), 64);
   await send("PUT", "queue/last");
-  sides.push([cluster, async () => assert.equal(JSON.parse(await send("GET", "queue")).objects[0].key, "last")]);
+  const list = async () => assert.equal(JSON.parse(await send("GET", "queue")).objects[0].key, "last");
+  return cpuPerOperation(members, list, { inFlight: 1, operations: 1 });
 }
-await sleep(SETTLE_MS);
-await compare(`listing after ${DELETES} deletes ÷ baseline`, sides, { width: 1, operations: 1, pairs: 31 });
-await scope.close();
 
-for (const binary of binaries) {
+/** Each cluster runs alone, so that the other's timers do not share its cores. */
+async function measureIdling(binary) {
   const scope = new Scope();
-  const { members, nanoseconds } = await start(scope, "idle", binary, Number(nodes));
+  const members = await start(scope, "idle", { binary, count: nodes });
   await members[0].send("PUT", "watched/key");
   const watchers = members.map(({ url }) => scope.spawn("watch", binary, ["watch", "watched", `--endpoint=${url}`]));
   await until("every watcher has its listing", () => watchers.every(({ stdout }) => stdout.includes("key")));
   await sleep(SETTLE_MS);
-  const before = nanoseconds();
+  const cpuMs = cpuCounter(members);
   await sleep(IDLE_S * 1000);
-  console.log(`${binary}, idle with watchers: ${((nanoseconds() - before) / 1e6 / IDLE_S / nodes).toFixed(1)} ms of CPU per second and node`);
+  const sample = cpuMs() / IDLE_S / nodes;
   await scope.close();
+  return sample;
 }
 
-async function start(scope, name, binary, count) {
+async function start(scope, name, { binary, count }) {
   const flags = [`--registry-dir=${join(scope.folder, name)}`, `--bootstrap-nodes=${count}`];
-  const members = await Promise.all(Array.from({ length: count }, (_, at) => startMeasured(scope, `${name}-${at}`, binary, flags)));
+  const members = await Promise.all(Array.from({ length: count }, (_, at) => startOpenNode(scope, `${name}-${at}`, { binary, flags })));
   await members[0].cli.run("cluster", "wait", `--nodes=${count}`, "--timeout=3m");
-  return { members, nanoseconds: () => members.reduce((sum, member) => sum + member.nanoseconds(), 0) };
+  return members;
 }

@@ -5,25 +5,33 @@ import { closeSync, fdatasyncSync, ftruncateSync, openSync, readSync, unlinkSync
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Benchmark } from "../bench/driver.mjs";
+import { byFigure, quantile } from "../bench/statistics.mjs";
 import { Scope } from "../harness/scope.mjs";
-import { quantile } from "./costs.mjs";
 
+const bench = Benchmark.fromCommandLine({ summary: "Measures the delays of syncs before and after the kernel frees memory.", startsNodes: false });
 /** As in the fixed-rate run of `cargo xtask bench --many-keys`. */
 const WRITES_PER_S = 1500;
 const RECORD = Buffer.alloc(1024, 1);
-const PHASE_S = 15;
-const FREED_GIB = 4;
+const PHASE_S = bench.size({ full: 15, smoke: 0.5 });
+const FREED_GIB = bench.size({ full: 4, smoke: 1 / 16 });
 
 const scope = new Scope();
 const log = openSync(join(scope.folder, "log"), "w");
-await measure("undisturbed");
-fillAndFreePageCache();
-await measure(`after freeing ${FREED_GIB} GiB`);
+const samples = await bench.alternate({
+  Undisturbed: measure,
+  [`After freeing ${FREED_GIB} GiB`]: () => {
+    fillAndFreePageCache();
+    return measure();
+  },
+});
+for (const [name, delays] of Object.entries(samples)) bench.printSamples(name, byFigure(delays));
 await scope.close();
 
 /** Writes that are due share one sync, as in the WAL. Each counts from when it was due. */
-async function measure(name) {
-  const [began, delays] = [performance.now(), []];
+async function measure() {
+  const began = performance.now();
+  const delays = [];
   const nextDue = () => began + (delays.length * 1000) / WRITES_PER_S;
   while (delays.length < PHASE_S * WRITES_PER_S) {
     await sleep(1);
@@ -32,13 +40,14 @@ async function measure(name) {
     fdatasyncSync(log);
     while (nextDue() <= batchAt) delays.push(performance.now() - nextDue());
   }
-  console.log(`${name}: p99 ${quantile(delays, 0.99).toFixed(1)} ms, max ${Math.max(...delays).toFixed(0)} ms`);
+  return { "p99, ms": quantile(delays, 0.99), "Max, ms": quantile(delays, 1) };
 }
 
 /** The file is one hole, so the disk has nothing to read or discard. */
 function fillAndFreePageCache() {
   const path = join(scope.folder, "hole");
-  const [file, buffer] = [openSync(path, "w+"), Buffer.alloc(1 << 20)];
+  const file = openSync(path, "w+");
+  const buffer = Buffer.alloc(1 << 20);
   ftruncateSync(file, FREED_GIB * 2 ** 30);
   while (readSync(file, buffer) > 0);
   closeSync(file);

@@ -1,27 +1,39 @@
-// Measures what versions cost, as ratios of the node's CPU time. With the variable BASELINE, the path of a binary without
-// versions, it also compares a bucket without them. Run it by hand: docs/performance.md has the results.
+// Measures what versions cost in the node's CPU time. Run it by hand: docs/performance.md has the results.
 
+import { Benchmark } from "../bench/driver.mjs";
+import { cpuPerOperation, get, OPERATIONS, overwrite, SHORT_ROUNDS, startOpenNode } from "../bench/requests.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber } from "../harness/server.mjs";
-import { binary } from "../harness/settings.mjs";
-import { compare, get, OPERATIONS, overwrite, PAIRS, startMeasured } from "./costs.mjs";
 
-const putAndGet = (node, number) => overwrite("plain")(node, number).then(() => get("plain")(node, number));
+const bench = Benchmark.fromCommandLine({
+  summary: "Compares versioned buckets with plain ones, and a key that has many versions with keys that have one.",
+  rounds: SHORT_ROUNDS,
+  options: { baseline: { type: "file", variable: "BASELINE", help: "Also compare a bucket without versions with this binary's" } },
+});
+const VERSIONS = bench.size({ full: 10_000, smoke: 50 });
+const SERIAL_PUTS = OPERATIONS / 8;
 
 const scope = new Scope();
-const node = await startMeasured(scope, "node", binary);
-if (process.env.BASELINE) {
-  await compare("without versions ÷ baseline", [node, await startMeasured(scope, "baseline", process.env.BASELINE)].map((side) => [side, putAndGet]));
+const node = await startOpenNode(scope, "node");
+const compareCpu = (name, sides) => bench.compare(`CPU per ${name}, µs`, sides, { warmUp: true });
+const cpuOf = (operation, options) => cpuPerOperation([node], operation, options);
+
+if (bench.options.baseline) {
+  const baseline = await startOpenNode(scope, "baseline", { binary: bench.options.baseline });
+  const putAndGet = (side) => cpuPerOperation([side], (number) => overwrite(side, "plain")(number).then(() => get(side, "plain")(number)));
+  await compareCpu("put and get without versions", { current: putAndGet(node), baseline: putAndGet(baseline) });
 }
 for (const bucket of ["kept", "deep", "flat"]) await node.cli.run("bucket", "set", bucket, await node.cli.file("versioning = true"));
-await compare("versioned ÷ plain overwrite", [[node, overwrite("kept")], [node, overwrite("plain")]]);
+await compareCpu("overwrite", { versioned: cpuOf(overwrite(node, "kept")), plain: cpuOf(overwrite(node, "plain")) });
 
-await forEachNumber(10_000, () => node.send("PUT", "deep/key"));
+await forEachNumber(VERSIONS, () => node.send("PUT", "deep/key"));
 await node.send("PUT", "flat/key");
-await compare("get, 10,000 versions ÷ one", ["deep", "flat"].map((bucket) => [node, () => node.send("GET", `${bucket}/key`)]));
-await compare("listing, 10,000 versions ÷ one", ["deep", "flat"].map((bucket) => [node, () => node.send("GET", bucket)]));
-// One at a time, since the puts of one key cannot overlap.
-await forEachNumber((OPERATIONS / 8) * (PAIRS + 1), (number) => node.send("PUT", `flat/${number}`));
-const putOnce = (_, number, pair) => node.send("PUT", `flat/${pair * (OPERATIONS / 8) + number}`);
-await compare("put, 10,000 versions ÷ one", [[node, () => node.send("PUT", "deep/key")], [node, putOnce]], { width: 1, operations: OPERATIONS / 8 });
+const compareDepths = (name, { deep, flat }, options) => compareCpu(name, { [`${VERSIONS} versions`]: cpuOf(deep, options), "one version": cpuOf(flat, options) });
+await compareDepths("get", { deep: () => node.send("GET", "deep/key"), flat: () => node.send("GET", "flat/key") });
+await compareDepths("listing", { deep: () => node.send("GET", "deep"), flat: () => node.send("GET", "flat") });
+
+await forEachNumber(SERIAL_PUTS * (bench.roundCount() + 1), (number) => node.send("PUT", `flat/${number}`));
+const puts = { deep: () => node.send("PUT", "deep/key"), flat: (number, round) => node.send("PUT", `flat/${round * SERIAL_PUTS + number}`) };
+// They go one at a time, since the puts of one key cannot overlap.
+await compareDepths("put", puts, { inFlight: 1, operations: SERIAL_PUTS });
 await scope.close();
