@@ -1,130 +1,103 @@
-//! AES-256-XTS: the mode is the crate `xts-mode`, and the cipher the crate `aes`.
+//! AES-256-XTS (IEEE 1619) without ciphertext stealing, over the crate `aes`.
 //!
-//! The former asks for one block at a time, and the latter would choose and set up its CPU backend for each. So the mode runs
-//! inside one call of the cipher, on the backend that this has chosen.
+//! The crate `xts-mode` hands the cipher one block at a time, although a CPU works on 8 to 64 at once. So the tweak loop is here,
+//! and the tests compare it with that crate and with NIST's vectors. It has no branch or index that depends on a key or a tweak.
 
-use aes::Aes256;
-use aes::cipher::consts::U16;
-use aes::cipher::{
-    BlockCipherDecBackend, BlockCipherDecClosure, BlockCipherDecrypt, BlockCipherEncBackend,
-    BlockCipherEncClosure, BlockCipherEncrypt, BlockSizeUser, KeyInit as _,
-};
-use xts_mode::{Xts128, get_tweak_default};
+use aes::cipher::{Array, BlockCipherDecrypt as _, BlockCipherEncrypt as _, KeyInit as _};
+use aes::{Aes256, Block};
 
 pub(crate) const BLOCK_BYTES: u64 = 16;
 /// XTS's data unit. Its number in the file is its tweak.
 const UNIT_BYTES: usize = 4096;
+const UNIT_BLOCKS: usize = UNIT_BYTES / BLOCK_BYTES as usize;
+/// The low terms of the field's polynomial, x^128 + x^7 + x^2 + x + 1.
+const POLYNOMIAL: u128 = 0x87;
 
 pub(crate) struct Cipher {
     data: Aes256,
     tweak: Aes256,
 }
 
-/// The start of one data unit.
-struct Unit<'a> {
-    bytes: &'a mut [u8],
-    number: u64,
-    tweak: &'a Aes256,
-}
-
-/// The mode takes its two ciphers as one type.
-enum Encrypting<'a, B> {
-    Data(&'a B),
-    Tweak(&'a Aes256),
-}
-
-/// It decrypts only data, and encrypts only the tweak.
-struct Decrypting<'a, B>(&'a B, &'a Aes256);
-
 impl Cipher {
     pub(crate) fn new([data, tweak]: [[u8; 32]; 2]) -> Self {
         Self { data: Aes256::new(&data.into()), tweak: Aes256::new(&tweak.into()) }
     }
 
-    /// Of whole blocks, at this offset of their file.
+    /// Encrypts whole blocks, at this offset of their file.
     pub(crate) fn encrypt(&self, offset: u64, bytes: &mut [u8]) {
-        self.each_unit(offset, bytes, false, |unit| self.data.encrypt_with_backend(unit));
+        let mut tweaks = [[0; 16]; UNIT_BLOCKS];
+        for (offset, blocks) in units(offset, bytes) {
+            self.mask_and_run(offset, blocks, &mut tweaks, |blocks| self.data.encrypt_blocks(blocks));
+        }
     }
 
-    /// A block of zeros stays so: it is a hole, or was never written.
+    /// Decrypts whole blocks. A block of zeros stays so: it is a hole, or was never written.
     pub(crate) fn decrypt(&self, offset: u64, bytes: &mut [u8]) {
-        self.each_unit(offset, bytes, true, |unit| self.data.decrypt_with_backend(unit));
-    }
-
-    fn each_unit(&self, mut offset: u64, mut rest: &mut [u8], keeps_zeros: bool, apply: impl Fn(Unit<'_>)) {
-        assert!((offset | rest.len() as u64).is_multiple_of(BLOCK_BYTES), "there is no ciphertext stealing");
-        let is_kept = |block: &[u8; 16]| keeps_zeros && *block == [0; 16];
-        while !rest.is_empty() {
-            let (number, start) = (offset / UNIT_BYTES as u64, (offset % UNIT_BYTES as u64) as usize);
-            let bytes = rest.split_off_mut(..rest.len().min(UNIT_BYTES - start)).expect("it has so many");
-            offset += bytes.len() as u64;
-            if start == 0 && !bytes.as_chunks().0.iter().any(is_kept) {
-                apply(Unit { bytes, number, tweak: &self.tweak });
-            } else if !bytes.as_chunks().0.iter().all(is_kept) {
-                // No block depends on another's contents.
-                let padded = &mut [0; UNIT_BYTES][..start + bytes.len()];
-                padded[start..].copy_from_slice(bytes);
-                apply(Unit { bytes: padded, number, tweak: &self.tweak });
-                let blocks = bytes.as_chunks_mut().0.iter_mut().zip(padded[start..].as_chunks().0);
-                blocks.filter(|(block, _)| !is_kept(block)).for_each(|(block, result)| *block = *result);
+        let mut tweaks = [[0; 16]; UNIT_BLOCKS];
+        let mut decrypt = |offset, blocks: &mut [[u8; 16]]| {
+            self.mask_and_run(offset, blocks, &mut tweaks, |blocks| self.data.decrypt_blocks(blocks));
+        };
+        let is_hole = |block: &[u8; 16]| *block == [0; 16];
+        for (offset, blocks) in units(offset, bytes) {
+            if !blocks.iter().any(is_hole) {
+                decrypt(offset, blocks);
+            } else if !blocks.iter().all(is_hole) {
+                let holes = Vec::from_iter(blocks.iter().map(is_hole));
+                decrypt(offset, blocks);
+                for (block, _) in blocks.iter_mut().zip(holes).filter(|(_, is_hole)| *is_hole) {
+                    *block = [0; 16];
+                }
             }
         }
     }
-}
 
-impl BlockCipherEncClosure for Unit<'_> {
-    #[inline(always)]
-    fn call<B: BlockCipherEncBackend<BlockSize = U16>>(self, backend: &B) {
-        Xts128::new(Encrypting::Data(backend), Encrypting::Tweak(self.tweak))
-            .encrypt_sector(self.bytes, get_tweak_default(self.number.into()));
-    }
-}
-
-impl BlockCipherDecClosure for Unit<'_> {
-    #[inline(always)]
-    fn call<B: BlockCipherDecBackend<BlockSize = U16>>(self, backend: &B) {
-        Xts128::new(Decrypting(backend, self.tweak), Decrypting(backend, self.tweak))
-            .decrypt_sector(self.bytes, get_tweak_default(self.number.into()));
-    }
-}
-
-impl<B: BlockCipherEncBackend<BlockSize = U16>> BlockCipherEncrypt for Encrypting<'_, B> {
-    #[inline(always)]
-    fn encrypt_with_backend(&self, work: impl BlockCipherEncClosure<BlockSize = U16>) {
-        match self {
-            Self::Data(backend) => work.call(*backend),
-            Self::Tweak(cipher) => cipher.encrypt_with_backend(work),
+    /// XORs each block of one unit with its tweak, runs the cipher on all of them, and XORs again. `tweaks` is scratch space.
+    fn mask_and_run(
+        &self,
+        offset: u64,
+        blocks: &mut [[u8; 16]],
+        tweaks: &mut [[u8; 16]; UNIT_BLOCKS],
+        cipher: impl FnOnce(&mut [Block]),
+    ) {
+        let mut first = Block::from(u128::from(offset / UNIT_BYTES as u64).to_le_bytes());
+        self.tweak.encrypt_block(&mut first);
+        let skipped = offset % UNIT_BYTES as u64 / BLOCK_BYTES;
+        let mut tweak = (0..skipped).fold(u128::from_le_bytes(first.into()), |tweak, _| doubled(tweak));
+        for (block, kept) in blocks.iter_mut().zip(&mut *tweaks) {
+            *kept = tweak.to_le_bytes();
+            *block = (u128::from_le_bytes(*block) ^ tweak).to_le_bytes();
+            tweak = doubled(tweak);
+        }
+        cipher(Array::cast_slice_from_core_mut(blocks));
+        for (byte, mask) in blocks.as_flattened_mut().iter_mut().zip(tweaks.as_flattened()) {
+            *byte ^= mask;
         }
     }
 }
 
-impl<B> BlockCipherEncrypt for Decrypting<'_, B> {
-    fn encrypt_with_backend(&self, work: impl BlockCipherEncClosure<BlockSize = U16>) {
-        self.1.encrypt_with_backend(work);
-    }
+/// Multiplies by x in GF(2^128).
+fn doubled(tweak: u128) -> u128 {
+    let carry = (tweak.cast_signed() >> 127).cast_unsigned();
+    (tweak << 1) ^ (carry & POLYNOMIAL)
 }
 
-impl<B: BlockCipherDecBackend<BlockSize = U16>> BlockCipherDecrypt for Decrypting<'_, B> {
-    #[inline(always)]
-    fn decrypt_with_backend(&self, work: impl BlockCipherDecClosure<BlockSize = U16>) {
-        work.call(self.0);
-    }
-}
-
-impl BlockSizeUser for Unit<'_> {
-    type BlockSize = U16;
-}
-
-impl<B> BlockSizeUser for Encrypting<'_, B> {
-    type BlockSize = U16;
-}
-
-impl<B> BlockSizeUser for Decrypting<'_, B> {
-    type BlockSize = U16;
+/// Cuts whole blocks at the ends of their units, and gives each piece with its offset.
+fn units(mut offset: u64, mut rest: &mut [u8]) -> impl Iterator<Item = (u64, &mut [[u8; 16]])> {
+    assert!((offset | rest.len() as u64).is_multiple_of(BLOCK_BYTES), "there is no ciphertext stealing");
+    std::iter::from_fn(move || {
+        let start = offset;
+        let bytes = rest.len().min(UNIT_BYTES - (offset % UNIT_BYTES as u64) as usize);
+        let piece = rest.split_off_mut(..bytes).filter(|piece| !piece.is_empty())?;
+        offset += bytes as u64;
+        Some((start, piece.as_chunks_mut().0))
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use sim_disk::random::Random;
+    use xts_mode::{Xts128, get_tweak_default};
+
     use super::*;
 
     /// Unit, key, plaintext and ciphertext: the cases 1 and 101 of each direction in XTSGenAES256.rsp, from NIST's CAVP.
@@ -167,6 +140,39 @@ mod tests {
                 cipher.decrypt(offset, &mut bytes);
                 assert_eq!(bytes, plain[start..]);
             }
+        }
+    }
+
+    #[test]
+    fn any_range_of_blocks_equals_that_of_xts_mode_and_keeps_its_holes() {
+        for seed in 0..200 {
+            let mut random = Random::new(seed, "cipher");
+            let mut keys = [[0; 32]; 2];
+            random.fill(keys.as_flattened_mut());
+            let mut plain = vec![0; 4 * UNIT_BYTES];
+            random.fill(&mut plain);
+            let first_unit = random.pick(&[0, 1, 255, 1 << 32, u64::MAX / UNIT_BYTES as u64 - 4]);
+            let mut expected = plain.clone();
+            let reference = Xts128::new(Aes256::new(&keys[0].into()), Aes256::new(&keys[1].into()));
+            reference.encrypt_area(&mut expected, UNIT_BYTES, first_unit.into(), get_tweak_default);
+
+            let start = 16 * random.index(plain.len() / 16);
+            let end = start + 16 * (1 + random.index((plain.len() - start) / 16));
+            let offset = first_unit * UNIT_BYTES as u64 + start as u64;
+            let cipher = Cipher::new(keys);
+            let mut bytes = plain[start..end].to_vec();
+            cipher.encrypt(offset, &mut bytes);
+            assert!(bytes == expected[start..end], "{seed}");
+
+            let mut plain = plain[start..end].to_vec();
+            for _ in 0..random.index(3) {
+                let from = 16 * random.index(bytes.len() / 16);
+                let hole = from..bytes.len().min(from + random.pick(&[16, 512, 2 * UNIT_BYTES]));
+                bytes[hole.clone()].fill(0);
+                plain[hole].fill(0);
+            }
+            cipher.decrypt(offset, &mut bytes);
+            assert!(bytes == plain, "{seed}");
         }
     }
 }
