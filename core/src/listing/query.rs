@@ -4,7 +4,7 @@ use alloc::string::{String, ToString};
 
 use super::position::Position;
 use crate::error::Invalid;
-use crate::ids::{BucketName, KEY_BYTES_MAX};
+use crate::ids::{BucketName, KEY_BYTES_MAX, Partition};
 use crate::record::Record;
 
 /// Most objects and common prefixes on one page (S3's limit). A gRPC page of large heads has fewer.
@@ -21,6 +21,7 @@ pub struct Query {
     /// `1..=LIST_LIMIT_MAX`.
     limit: usize,
     keys: Keys,
+    partition: Option<Partition>,
 }
 
 /// Which keys a listing shows. Except in the first, a delete marker stands as an [object](crate::versions::marker).
@@ -76,6 +77,7 @@ impl Query {
             after: owned(after),
             limit,
             keys: Keys::Live,
+            partition: None,
         })
     }
 
@@ -83,6 +85,17 @@ impl Query {
     #[must_use]
     pub fn of(self, keys: Keys) -> Self {
         Self { keys, ..self }
+    }
+
+    /// The same, for a caller that knows all keys under the prefix to be in one partition. Only its replicas are then asked.
+    #[must_use]
+    pub fn within(self, partition: Option<Partition>) -> Self {
+        Self { partition, ..self }
+    }
+
+    /// The partition of all its keys, if it is known.
+    pub fn partition(&self) -> Option<Partition> {
+        self.partition
     }
 
     /// Which keys it shows.

@@ -2,9 +2,10 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::iter;
 
 use crate::ids::{NodeId, Partition};
-use crate::placement::Layout;
+use crate::placement::{Layout, PartitionLayout};
 
 /// What listings need of a layout. Nodes and quorums are named by their indexes here.
 #[derive(Debug)]
@@ -48,10 +49,22 @@ pub(super) struct Quorums {
 impl QuorumMap {
     /// Of this layout.
     pub fn new(layout: &Layout) -> Self {
+        Self::of_places(Partition::all().zip(&layout.partitions))
+    }
+
+    /// The map of a listing whose keys are all in one partition.
+    pub fn of_partition(layout: &Layout, partition: Partition) -> Self {
+        let mut this = Self::of_places(iter::once((partition, layout.partition(partition))));
+        // Each replica has the whole of a page, as if it held every partition.
+        this.quorums.iter_mut().for_each(|quorum| quorum.partitions = Partition::COUNT.into());
+        this
+    }
+
+    fn of_places<'a>(places: impl Iterator<Item = (Partition, &'a PartitionLayout)>) -> Self {
         let (nodes, by_id, quorums, of_partition) = Default::default();
         let (mut this, mut known) =
             (Self { nodes, by_id, quorums, of_partition, of_all: None }, BTreeMap::new());
-        for (partition, place) in Partition::all().zip(&layout.partitions) {
+        for (partition, place) in places {
             let mut quorum = |list: &[NodeId]| {
                 let mut nodes = Vec::from_iter(list.iter().map(|id| this.index_of(*id)));
                 nodes.sort_unstable();

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, NodeId, ObjectKey, ObjectName, Partition};
-use holdfast_core::listing::{Effect, Keys, LaterRuns, ListMerge, Listing, Query, Run};
+use holdfast_core::listing::{Effect, Keys, LaterRuns, ListMerge, Listing, Query, QuorumMap, Run};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_proto::v1;
@@ -81,7 +81,9 @@ impl Lister {
     ) -> Result<(Listing, ListedVersions), Error> {
         loop {
             let view = self.cluster.view().ok_or_else(no_layout)?;
-            if let Some(listing) = self.try_list(&view, &query, deadline, query.keys() == Keys::Live).await? {
+            // Skipping tombstones asks every node.
+            let may_skip = query.keys() == Keys::Live && query.partition().is_none();
+            if let Some(listing) = self.try_list(&view, &query, deadline, may_skip).await? {
                 return Ok(listing);
             }
             if Instant::now() + RETRY_PAUSE >= deadline {
@@ -163,7 +165,11 @@ impl Lister {
                 .keys()
                 .filter(|node| **node != self.cluster.me && self.cluster.peers.links.is_healthy(**node)),
         );
-        let (mut merge, mut effects) = ListMerge::begin_with(query.clone(), view.quorum_map(), &answering);
+        let quorums = match query.partition() {
+            Some(partition) => Arc::new(QuorumMap::of_partition(&view.layout, partition)),
+            None => view.quorum_map(),
+        };
+        let (mut merge, mut effects) = ListMerge::begin_with(query.clone(), quorums, &answering);
         // Bounded by the merge itself: one page for each node and a few resolves at a time.
         let (sender, mut receiver) = mpsc::unbounded_channel();
         // When each asked node counts as slow (again).

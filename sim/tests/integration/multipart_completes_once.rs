@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast::{DeleteOptions, GetOptions, LayoutChange, PutOptions};
+use holdfast_core::ids::{NodeId, ObjectName, Partition};
+use holdfast_core::system_table::SystemTable;
 use http::{Request, Response};
 use sim::{SimClient, World, WorldOptions, scenario};
 use tokio::time::sleep;
@@ -127,6 +129,32 @@ scenario!(a_replica_without_the_parts_is_sent_their_bytes, WorldOptions::default
     world.wait_whole();
     assert_stored(world, &upload);
 });
+
+scenario!(
+    a_completion_needs_only_its_own_partitions,
+    WorldOptions { nodes: 12, ..Default::default() },
+    |world| {
+        let upload = begin(world, vec![5 << 20, 1_000]);
+        let (_, id) = upload.path.split_once('=').unwrap();
+        let record = SystemTable::UPLOADS.name(&format!("{BUCKET}:{id}")).unwrap();
+        let mut needed = vec![record.partition(), ObjectName::new(BUCKET, "key").unwrap().partition()];
+        needed.push(SystemTable::SETTINGS.name("").unwrap().partition());
+        let layout = world.layout().unwrap();
+        let is_spare = |pair: &&[NodeId]| {
+            let keeps_quorum = |at: &Partition| !pair.iter().all(|id| layout.partition(*at).counts_on(*id));
+            let serves_client = |id: &NodeId| world.node_of(*id).unwrap() == "n0";
+            needed.iter().all(keeps_quorum) && !pair.iter().any(serves_client)
+        };
+        let pair = layout.partitions.iter().map(|place| &place.replicas[..2]).find(is_spare).unwrap();
+        for id in pair {
+            let node = world.node_of(*id).unwrap();
+            world.kill(&node);
+        }
+        world.run_for(2 * SECOND);
+        complete(world, &upload);
+        assert_stored(world, &upload);
+    }
+);
 
 fn complete(world: &mut World, upload: &Upload) {
     let Upload { path, list, .. } = upload.clone();

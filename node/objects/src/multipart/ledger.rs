@@ -12,8 +12,8 @@ use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, UploadId};
-use holdfast_core::listing::Listing;
+use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition, UploadId};
+use holdfast_core::listing::{LIST_LIMIT_MAX, Listing, Query};
 use holdfast_core::record::Object;
 use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Version;
@@ -33,9 +33,14 @@ const OPEN_KEY: &str = "s3:key";
 /// Parts that are deleted at a time.
 const DELETES: usize = 16;
 
-/// `BUCKET:ID`.
+/// Where an upload's record and parts are.
 #[derive(Clone)]
-pub(super) struct Slot(pub(super) String);
+pub(super) struct Slot {
+    /// `BUCKET:ID`.
+    pub(super) row: String,
+    /// The partition of all its parts, once its record has told of one. Without it they are listed in the whole cluster.
+    partition: Option<Partition>,
+}
 
 /// One version of an upload's record.
 #[derive(Clone)]
@@ -91,15 +96,15 @@ pub(super) struct Ledger {
 
 impl Slot {
     pub(super) fn new(bucket: &BucketName, id: UploadId) -> Self {
-        Self(format!("{bucket}:{id}"))
+        Self { row: format!("{bucket}:{id}"), partition: None }
     }
 
     pub(super) fn id(&self) -> UploadId {
-        self.0.rsplit(':').next().and_then(|id| id.parse().ok()).expect("a slot ends with one")
+        self.row.rsplit(':').next().and_then(|id| id.parse().ok()).expect("a slot ends with one")
     }
 
     pub(super) fn record(&self) -> ObjectName {
-        SystemTable::UPLOADS.name(&self.0).expect("a slot is short and plain")
+        SystemTable::UPLOADS.name(&self.row).expect("a slot is short and plain")
     }
 
     /// From what follows [`UPLOADS`] or [`PARTS`] in a key.
@@ -122,14 +127,14 @@ impl MultipartUpload {
 
     pub(super) fn part(&self, number: u32) -> ObjectName {
         let partition = self.stored.colocated.then(|| format!("@{:04}", self.name.partition().number()));
-        let row = format!("{}/{number:05}{}", self.slot.0, partition.unwrap_or_default());
+        let row = format!("{}/{number:05}{}", self.slot.row, partition.unwrap_or_default());
         SystemTable::PARTS.name(&row).expect("a slot is short and plain")
     }
 
     /// The id under which these parts are joined or copied in this round.
     pub(super) fn copy_id(&self, parts: &Parts) -> UploadId {
         let mut hasher = blake3::Hasher::new_derive_key("holdfast multipart copy");
-        hasher.update(self.slot.0.as_bytes()).update(&self.stored.round.to_be_bytes());
+        hasher.update(self.slot.row.as_bytes()).update(&self.stored.round.to_be_bytes());
         for part in parts.values() {
             hasher.update(&part.hash);
         }
@@ -173,9 +178,10 @@ impl Ledger {
             .map_err(|_| {
                 Error::new(Code::Integrity, "the upload's record is corrupt, or from a newer version")
             })?;
+        let name = ObjectName::new(&stored.bucket, &stored.key)?;
         Ok(MultipartUpload {
-            slot: slot.clone(),
-            name: ObjectName::new(&stored.bucket, &stored.key)?,
+            slot: Slot { row: slot.row.clone(), partition: stored.colocated.then(|| name.partition()) },
+            name,
             version: record.version,
             stored,
         })
@@ -277,7 +283,7 @@ impl Ledger {
     pub(super) async fn parts(&self, slot: &Slot) -> Result<Parts, Error> {
         let numbered =
             |key: &ObjectKey, part| Some((key.as_str().rsplit('/').next()?.get(..5)?.parse().ok()?, part));
-        self.objects(format!("{PARTS}{}/", slot.0), numbered).try_collect().await
+        self.part_rows(slot, numbered).try_collect().await
     }
 
     pub(super) fn open_uploads(&self, bucket: &BucketName) -> BoxStream<'_, Result<OpenUpload, Error>> {
@@ -312,7 +318,7 @@ impl Ledger {
                 soon(),
             )
         };
-        let keys = self.objects(format!("{PARTS}{}/", slot.0), |key, _| Some(key.clone()));
+        let keys = self.part_rows(slot, |key, _| Some(key.clone()));
         keys.map_ok(delete).try_buffer_unordered(DELETES).map_ok(drop).try_collect().await
     }
 
@@ -327,20 +333,27 @@ impl Ledger {
         prefix: String,
         read: impl Fn(&ObjectKey, Object) -> Option<T> + Clone + Send + 'static,
     ) -> BoxStream<'_, Result<T, Error>> {
-        let items = move |page: Listing| {
-            let read = read.clone();
-            stream::iter(
-                page.objects.into_iter().filter_map(move |(key, _, object)| read(&key, object).map(Ok)),
-            )
-        };
-        self.pages(prefix).map_ok(items).try_flatten().boxed()
+        items(self.pages(prefix, None), read)
     }
 
-    /// One level of the reserved bucket.
-    pub(super) fn pages(&self, prefix: String) -> BoxStream<'_, Result<Listing, Error>> {
+    fn part_rows<T: Send + 'static>(
+        &self,
+        slot: &Slot,
+        read: impl Fn(&ObjectKey, Object) -> Option<T> + Clone + Send + 'static,
+    ) -> BoxStream<'_, Result<T, Error>> {
+        items(self.pages(format!("{PARTS}{}/", slot.row), slot.partition), read)
+    }
+
+    /// One level of the reserved bucket. `partition` is that of all its rows, if they share one.
+    pub(super) fn pages(
+        &self,
+        prefix: String,
+        partition: Option<Partition>,
+    ) -> BoxStream<'_, Result<Listing, Error>> {
         stream::try_unfold((prefix, Some(String::new())), move |(prefix, after)| async move {
             let Some(after) = after else { return Ok(None) };
-            let mut page = self.backend.rows(&prefix, &after, soon()).await?;
+            let query = Query::new(SystemTable::bucket(), &prefix, Some("/"), Some(&after), LIST_LIMIT_MAX)?;
+            let mut page = self.backend.list(query.within(partition), soon()).await?;
             let after = page.next_after.take();
             Ok(Some((page, (prefix, after))))
         })
@@ -356,6 +369,17 @@ impl Ledger {
         let body = serde_json::to_vec(stored).expect("it is text and numbers");
         Ok(self.backend.put_row(slot.record(), condition, head, body, soon()).await?.version)
     }
+}
+
+fn items<T: Send + 'static>(
+    pages: BoxStream<'_, Result<Listing, Error>>,
+    read: impl Fn(&ObjectKey, Object) -> Option<T> + Clone + Send + 'static,
+) -> BoxStream<'_, Result<T, Error>> {
+    let items = move |page: Listing| {
+        let read = read.clone();
+        stream::iter(page.objects.into_iter().filter_map(move |(key, _, object)| read(&key, object).map(Ok)))
+    };
+    pages.map_ok(items).try_flatten().boxed()
 }
 
 pub(super) fn no_such_upload() -> Error {

@@ -124,8 +124,9 @@ impl Multipart {
         id: UploadId,
     ) -> Result<(MultipartUpload, Parts), Error> {
         self.check(context, name).await?;
-        // In this order: parts are deleted only after the record says why.
-        let parts = self.ledger.parts(&Slot::new(&name.bucket, id)).await?;
+        let slot = self.load(context, name, id).await?.slot;
+        // The record is read again afterwards: parts are deleted only after it says why.
+        let parts = self.ledger.parts(&slot).await?;
         Ok((self.load(context, name, id).await?, parts))
     }
 

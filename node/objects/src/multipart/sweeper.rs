@@ -41,17 +41,17 @@ pub(super) async fn expire(ledger: &Ledger, slot: &Slot, before_unix_ms: u64) ->
     let upload = ledger.load(slot).await?;
     if upload.result().is_some() {
         ledger.remove(&upload).await?;
-    } else if ledger.parts(slot).await?.values().all(|part| part.modified_unix_ms < before_unix_ms) {
+    } else if ledger.parts(&upload.slot).await?.values().all(|part| part.modified_unix_ms < before_unix_ms) {
         sometimes!("a multipart upload expires");
         ledger.abort(upload).await?;
-        tracing::info!(upload = slot.0, "aborted an abandoned multipart upload");
+        tracing::info!(upload = slot.row, "aborted an abandoned multipart upload");
     }
     Ok(())
 }
 
 /// A record is written before its first part, so parts without one are never needed.
 pub(super) async fn delete_orphans(ledger: &Ledger, under: String) -> Result<(), Error> {
-    let mut pages = ledger.pages(under);
+    let mut pages = ledger.pages(under, None);
     while let Some(page) = pages.try_next().await? {
         for prefix in page.prefixes {
             if let Some(slot) = prefix.strip_prefix(PARTS).and_then(Slot::parse)

@@ -70,8 +70,13 @@ impl UnfinishedUploads {
         if !upload.multipart {
             return self.ledger.backend.abort(name, id, deadline).await;
         }
-        match async { self.ledger.abort(self.ledger.load_for(&name, id).await?).await }.await {
-            Ok(()) => self.ledger.delete_parts(&Slot::new(&name.bucket, id)).await,
+        let aborted = async {
+            let upload = self.ledger.load_for(&name, id).await?;
+            let slot = upload.slot.clone();
+            self.ledger.abort(upload).await.map(|()| slot)
+        };
+        match aborted.await {
+            Ok(slot) => self.ledger.delete_parts(&slot).await,
             Err(error) if error.code == Code::NotFound => Ok(()),
             Err(error) => Err(error),
         }
