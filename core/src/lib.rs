@@ -31,6 +31,7 @@ pub mod limit;
 pub mod listing;
 pub mod memory;
 pub mod mirror;
+pub mod part_hashes;
 pub mod partition_set;
 pub mod pem;
 pub mod placement;

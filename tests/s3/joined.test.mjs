@@ -50,3 +50,19 @@ test("joined parts", async (t) => {
     await until("both have their parts again", () => linkOf(joined[0], PARTS[1]) && linkOf(joined[1], PARTS[0]));
   });
 });
+
+test("a completion of eight parts reads at most 0.3 bytes per byte on each replica", async (t) => {
+  const cluster = await Cluster.start(t, { nodes: 3 });
+  const s3 = cluster.sdk();
+  const name = { Bucket: await cluster.setBucket("films", ""), Key: "film" };
+  const parts = Array.from({ length: 8 }, (_, at) => randomBytes(5 * MIB + (at < 7 ? 100_001 : -7)));
+  const whole = Buffer.concat(parts);
+  const upload = await uploadParts(s3, name, parts);
+  await cluster.cli.untilHealthy();
+  const readBytes = ({ program }) => Number(readFileSync(`/proc/${program.pid}/io`, "utf8").match(/^rchar: (\d+)/)[1]);
+  const before = cluster.nodes.map(readBytes);
+  await s3.completeMultipartUpload(upload);
+  const shares = cluster.nodes.map((node, at) => (readBytes(node) - before[at]) / whole.length);
+  assert(Math.max(...shares) <= 0.3, `${shares}`);
+  await assertBytes(s3, name, whole);
+});

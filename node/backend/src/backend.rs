@@ -9,6 +9,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
+use holdfast_core::part_hashes::PartHashes;
 use holdfast_core::record::Record;
 use holdfast_core::versions::Changed;
 use holdfast_proto::v1;
@@ -27,6 +28,8 @@ pub trait Backend: Send + Sync {
     async fn copy_chunk(&self, from: (&LargeBody, u64), to: (&ObjectName, UploadId, u64)) -> Option<Hash>;
     /// Seals an upload made of these parts, without copying them. `None`: the caller must copy.
     async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
+    /// Tells the replicas of a stored part its hashes, so that a join need not read it.
+    fn send_part_hashes(&self, part: &LargeBody, hashes: &PartHashes);
     /// An operator's check of the cluster. `None`: this backend cannot check.
     async fn check(&self, check: &v1::Check) -> Result<Option<v1::CheckResult>, Error>;
     /// This node's clock and randomness.

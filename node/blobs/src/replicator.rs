@@ -9,8 +9,10 @@ use futures_util::future::{join, ready};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use holdfast_core::error::{Code, Error};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::{ChunkHasher, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, UploadId};
+use holdfast_core::part_hashes::PartHashes;
 use holdfast_core::sometimes;
 use holdfast_core::upload::held_by_majority;
 use holdfast_proto::convert::hash_from_slice;
@@ -107,6 +109,21 @@ impl BlobReplicator {
         let hash = timeout(COPY_TIMEOUT, agreed_hash(quorum, ask)).await.ok().flatten();
         sometimes!(hash.is_some(), "replicas copy a chunk on their own disks");
         hash
+    }
+
+    /// Sends a part's hashes to its replicas, for their joins. A replica that misses them reads the part, so no answer is awaited.
+    pub fn send_part_hashes(&self, part: &LargeBody, hashes: &PartHashes) {
+        let Some(view) = self.cluster.view() else { return };
+        if self.cluster.peers.identity.gate.level() < FeatureLevel::MERGE {
+            return;
+        }
+        let ask = Ask::KeepPartHashes(v1::KeepPartHashes {
+            upload: part.upload.to_bytes().to_vec().into(),
+            hashes: hashes.encode(&part.hash).into(),
+        });
+        for node in view.quorum(part.name.partition()).voters() {
+            node_env::tasks::spawn(self.ask_replica(Asker::Me, *node, ask.clone()));
+        }
     }
 
     /// Has each replica of `name` make a sealed upload of these parts, which must be of its partition. Answers the hash that a

@@ -93,6 +93,7 @@ impl BlobServer {
                 Ask::WriteChunk(asked) => this.on_write_chunk(asker, asked).await,
                 Ask::CopyChunk(asked) => this.on_copy_chunk(asker, asked).await,
                 Ask::Join(asked) => this.on_join(asked).await,
+                Ask::KeepPartHashes(asked) => this.on_keep_part_hashes(&asked),
                 Ask::ListChunks(asked) => this.on_list_chunks(&asked).await,
                 Ask::ReadChunk(asked) => this.on_read_chunk(&asked).await,
                 Ask::Abort(asked) => this.on_abort(&asked).await,
@@ -136,6 +137,11 @@ impl BlobServer {
         let reply = self.joiner.on_join(asked).await;
         self.hurry_if_aborted(id);
         reply.map(Reply::Join)
+    }
+
+    fn on_keep_part_hashes(&self, asked: &v1::KeepPartHashes) -> Result<Reply, Error> {
+        self.blobs.files.keep_part_hashes(UploadId::from_slice(&asked.upload)?, &asked.hashes);
+        Ok(Reply::Seal(v1::SealReply {}))
     }
 
     async fn write_claimed(

@@ -98,6 +98,7 @@ impl PeerService {
             Ask::WriteChunk(_)
             | Ask::CopyChunk(_)
             | Ask::Join(_)
+            | Ask::KeepPartHashes(_)
             | Ask::ListChunks(_)
             | Ask::ReadChunk(_)
             | Ask::Abort(_)

@@ -15,7 +15,7 @@ use node_env::Blocking;
 use node_http::body::Guarded;
 use node_http::pieces::{Piece, Room, pieces_of};
 use node_http::streamed_put::new_body;
-use node_objects::{MultipartUpload, StreamedPut, Trailer, object_of, object_too_large};
+use node_objects::{MultipartUpload, NewPart, StreamedPut, Trailer, object_of, object_too_large};
 use s3s::dto::StreamingBlob;
 use s3s::stream::ByteStream as _;
 use s3s::{S3ErrorCode, S3Result, s3_error};
@@ -73,7 +73,10 @@ impl Payload {
 
     /// Returns the head of what was stored.
     pub(crate) async fn store(self, call: &Call, target: Target<'_>) -> S3Result<Object> {
-        let (api, size, verified) = (call.api(), self.body.remaining.unwrap_or(0), OnceLock::new());
+        let api = call.api();
+        let announced = self.body.remaining;
+        let size = announced.unwrap_or(0);
+        let verified = OnceLock::new();
         if size > OBJECT_BYTES_MAX {
             return Err(object_too_large()).or_s3();
         }
@@ -97,7 +100,8 @@ impl Payload {
         let record = match target {
             Target::Object(put) => api.put_body(&call.context, put, body, &trailer).await.or_s3()?,
             Target::Part(upload, number) => {
-                Box::pin(api.multipart().put_part(&call.context, upload, number, body, &trailer))
+                let part = NewPart { number, size: announced, body };
+                Box::pin(api.multipart().put_new_part(&call.context, upload, part, &trailer))
                     .await
                     .or_absent(S3ErrorCode::NoSuchUpload)?
             }

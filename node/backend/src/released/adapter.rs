@@ -10,6 +10,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
+use holdfast_core::part_hashes::PartHashes;
 use holdfast_core::record::Record;
 use holdfast_core::versions::Changed;
 use holdfast_proto::v1;
@@ -53,6 +54,12 @@ impl<O: Operations> Backend for Adapter<O> {
         (name, upload, index): (&ObjectName, UploadId, u64),
     ) -> Option<Hash> {
         self.operations.extensions().copy_chunk(from, name, upload, index).await
+    }
+
+    fn send_part_hashes(&self, part: &LargeBody, hashes: &PartHashes) {
+        if let Some(engine) = self.operations.engine() {
+            engine.send_part_hashes(part, hashes);
+        }
     }
 
     async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {

@@ -14,6 +14,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
+use holdfast_core::part_hashes::PartHashes;
 use holdfast_core::record::Record;
 use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
@@ -114,6 +115,7 @@ pub trait Extensions: Send + Sync {
 #[async_trait::async_trait]
 pub trait EngineCalls: Send + Sync {
     async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash>;
+    fn send_part_hashes(&self, part: &LargeBody, hashes: &PartHashes);
     async fn write(&self, name: &ObjectName, write: Write, deadline: Instant) -> Result<Changed, Error>;
 }
 

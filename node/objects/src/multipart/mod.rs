@@ -1,7 +1,7 @@
 //! Multipart uploads. Each part is an ordinary object in the reserved bucket, and completing joins them into one.
 //!
-//! A chunk's hash depends on its offset, which a part does not have until then. All state is in registers, so any node
-//! can continue an upload. ETags and checksums are the front end's: here they are opaque attributes.
+//! A chunk's hash depends on its offset, so a part is also hashed at its [likely one](holdfast_core::part_hashes) as it
+//! arrives. All state is in registers, so any node can continue an upload. ETags and checksums are the front end's: here they are opaque attributes.
 
 mod completer;
 mod id;
@@ -12,6 +12,7 @@ mod unfinished;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{TryStreamExt as _, future};
@@ -20,6 +21,7 @@ use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
+use holdfast_core::part_hashes::{PartHasher, Span};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::versions::VersionId;
@@ -29,6 +31,8 @@ use node_backend::backend::Backend;
 use node_backend::deadline::soon;
 use node_backend::request::{Head, invalid, object_too_large};
 use node_backend::writer::WritePolicy;
+use node_storage::LargeBody;
+use quick_cache::sync::Cache;
 
 use crate::open_uploads::OpenUploads;
 use crate::permits::{Permits, WritePermit};
@@ -44,8 +48,21 @@ pub(crate) use unfinished::UnfinishedUploads;
 /// The highest part number, as in S3.
 pub const PARTS_MAX: u32 = 10_000;
 
+/// The uploads of which a node remembers the longest part.
+const RECENT_UPLOADS_MAX: usize = 4096;
+
 /// The heads of an upload's parts, by number.
 pub type Parts = BTreeMap<u32, Object>;
+
+/// A part that is about to arrive.
+pub struct NewPart<'a> {
+    /// From 1 to [`PARTS_MAX`].
+    pub number: u32,
+    /// The length that the client has announced, if it has.
+    pub size: Option<u64>,
+    /// Its bytes.
+    pub body: NewBody<'a>,
+}
 
 /// What an upload is to become.
 pub struct Completion {
@@ -64,6 +81,8 @@ pub struct Multipart {
     permits: Arc<Permits>,
     streams: Arc<StreamWriter>,
     open_uploads: Arc<OpenUploads>,
+    /// The size of the longest part that this node has seen of each upload.
+    longest_parts: Cache<UploadId, Arc<AtomicU64>>,
 }
 
 impl Multipart {
@@ -79,6 +98,7 @@ impl Multipart {
             permits,
             streams,
             open_uploads,
+            longest_parts: node_backend::cache::new_cache(RECENT_UPLOADS_MAX),
         }
     }
 
@@ -139,6 +159,17 @@ impl Multipart {
         body: NewBody<'_>,
         trailer: &(dyn Fn() -> Trailer + Sync),
     ) -> Result<Record, Error> {
+        self.put_new_part(context, upload, NewPart { number, size: None, body }, trailer).await
+    }
+
+    /// As [`Self::put_part`]. A part of known size is hashed for its object as it arrives.
+    pub async fn put_new_part(
+        &self,
+        context: &RequestContext,
+        upload: &MultipartUpload,
+        NewPart { number, size, body }: NewPart<'_>,
+        trailer: &(dyn Fn() -> Trailer + Sync),
+    ) -> Result<Record, Error> {
         if !(1..=PARTS_MAX).contains(&number) {
             return Err(invalid("a part number is from 1 to 10000"));
         }
@@ -166,7 +197,18 @@ impl Multipart {
                 let (put, backend) = (put.with_body(body, trailer())?, self.ledger.backend.clone());
                 permit.during(async move { backend.put(put, &WritePolicy::default(), soon()).await }).await?
             }
-            NewBody::Chunks(chunks) => self.streams.put(put, chunks, trailer, admit).await?,
+            NewBody::Chunks(chunks) => {
+                let span = size.and_then(|size| self.likely_span(upload, number, size));
+                let mut hasher = span.map(|span| Box::new(PartHasher::new(span)));
+                let chunks = chunks.inspect_ok(|bytes| hasher.iter_mut().for_each(|it| it.update(bytes)));
+                let record = self.streams.put(put, chunks, trailer, admit).await?;
+                if let Some(hashes) = hasher.and_then(|hasher| hasher.finish())
+                    && let Some(body) = record.object().and_then(|object| LargeBody::of(part, object))
+                {
+                    self.ledger.backend.send_part_hashes(&body, &hashes);
+                }
+                record
+            }
         };
         sometimes!("a part is stored, and not yet acknowledged");
         if self.ledger.has_ended(&upload.slot).await? {
@@ -282,6 +324,12 @@ impl Multipart {
     /// The worker that removes uploads without a new part for `expiry`, and whatever a crash has left.
     pub fn sweeper(&self, expiry: Duration) -> impl Future<Output = ()> + use<> {
         sweeper::run(self.ledger.clone(), expiry)
+    }
+
+    fn likely_span(&self, upload: &MultipartUpload, number: u32, size: u64) -> Option<Span> {
+        let longest =
+            self.longest_parts.get_or_insert_with(&upload.slot.id(), || Ok::<_, ()>(Arc::default()));
+        Span::guess(number, size, longest.ok()?.fetch_max(size, Ordering::Relaxed))
     }
 
     async fn check(&self, context: &RequestContext, name: &ObjectName) -> Result<(), Error> {

@@ -10,6 +10,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::listing::{Listing, Query};
+use holdfast_core::part_hashes::PartHashes;
 use holdfast_core::record::Record;
 use holdfast_core::versions::Changed;
 use holdfast_proto::v1;
@@ -55,6 +56,10 @@ impl Backend for Engine {
         let _admitted = self.admit().ok()?;
         timed(Stage::Storage, "copy_chunk", self.replication.replicator.copy_chunk(from, name, upload, index))
             .await
+    }
+
+    fn send_part_hashes(&self, part: &LargeBody, hashes: &PartHashes) {
+        self.replication.replicator.send_part_hashes(part, hashes);
     }
 
     async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {

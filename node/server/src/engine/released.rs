@@ -11,6 +11,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{BucketName, NodeId, ObjectName, OpId, UploadId};
 use holdfast_core::listing::{Listing, Query};
+use holdfast_core::part_hashes::PartHashes;
 use holdfast_core::record::Record;
 use holdfast_core::versions::{Change, Changed};
 use holdfast_proto::v1;
@@ -125,6 +126,10 @@ impl Extensions for Engine {
 
 #[async_trait::async_trait]
 impl EngineCalls for Engine {
+    fn send_part_hashes(&self, part: &LargeBody, hashes: &PartHashes) {
+        backend::Backend::send_part_hashes(self, part, hashes);
+    }
+
     async fn join(&self, name: &ObjectName, upload: UploadId, parts: &[Part]) -> Option<Hash> {
         backend::Backend::join(self, name, upload, parts).await
     }

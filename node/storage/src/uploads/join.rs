@@ -3,22 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
-use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
+use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::sometimes;
 use holdfast_core::upload::{Chunk, OBJECT_BYTES_MAX};
-use node_env::{Disk, tasks};
+use node_env::Disk;
 
 use super::extents::{Extents, PARTS_MAX};
 use super::files::{self, if_found};
 use super::places::{Place, Places};
-use super::{Contents, Footer, LargeBody, Syncs, Upload, UploadError, Uploads, read_proved, unsynced};
-
-/// Chunks of one join that are read ahead of its hash.
-const READS: usize = 3;
-/// Joins that read at a time. Each holds about 4 MiB.
-pub(super) const JOINS_MAX: usize = 8;
+use super::{Contents, Footer, LargeBody, Syncs, Upload, UploadError, Uploads, unsynced};
 
 /// One part of a multipart upload.
 #[derive(Clone, Debug)]
@@ -30,7 +24,7 @@ pub enum Part {
 }
 
 impl Part {
-    fn size(&self) -> u64 {
+    pub(super) fn size(&self) -> u64 {
         match self {
             Self::Sealed(body) => body.size,
             Self::Inline(bytes) => bytes.len() as u64,
@@ -39,7 +33,12 @@ impl Part {
 }
 
 impl Uploads {
-    /// Makes the sealed upload `id` of these parts, which it verifies. `id` must follow from their contents: if it is sealed
+    /// Remembers a part's [encoded hashes](holdfast_core::part_hashes::PartHashes::encode) until its file is removed.
+    pub fn keep_part_hashes(&self, part: UploadId, encoded: &[u8]) {
+        self.part_hashes.lock().insert(part, encoded);
+    }
+
+    /// Makes the sealed upload `id` of these parts, and verifies what it must read of them. `id` must follow from their contents: if it is sealed
     /// already, that is the answer.  Nobody else may change the upload meanwhile.
     pub async fn join(
         &self,
@@ -74,7 +73,7 @@ impl Uploads {
         let written = async {
             self.link_all(place, id, &parts).await?;
             sometimes!("a join has linked its parts");
-            let tree = self.hash_all(place, id, &parts, footer.size).await?;
+            let tree = self.joined_tree(place, id, &parts).await?;
             let (disk, draft, manifest) =
                 (self.places.disk.clone(), draft.clone(), [extents.encode(), footer.encode(&tree)].concat());
             self.perform(move || {
@@ -117,48 +116,6 @@ impl Uploads {
             self.perform(move || link_part(&places, &link, &part)).await?;
         }
         Ok(())
-    }
-
-    /// The object's hash tree. A chunk's hash depends on its offset, so the parts' own hashes only verify them.
-    async fn hash_all(
-        &self,
-        place: Place,
-        id: UploadId,
-        parts: &[(UploadId, Part)],
-        size: u64,
-    ) -> Result<Vec<Hash>, UploadError> {
-        let _turn = self.joins.acquire().await;
-        let chunks = parts.iter().enumerate().flat_map(|(at, (_, part))| {
-            (0..HashTree::new(part.size()).chunks()).map(move |index| (at, index))
-        });
-        let read = |(at, index): (usize, u64)| {
-            let (disk, checksums, part) =
-                (self.places.disk.clone(), self.checksums.clone(), parts[at].1.clone());
-            let read = move || match part {
-                Part::Inline(bytes) => Ok(if index == 0 { bytes } else { Bytes::new() }),
-                Part::Sealed(body) => {
-                    let link = disk.open(&place.link(body.upload, id), false)?;
-                    Ok(read_proved(&*link, &body, index, Some(&checksums))?.bytes)
-                }
-            };
-            // As a task: a read that is not polled would keep the turn that the hash waits for.
-            let this = self.clone();
-            tasks::spawn(async move { this.perform(read).await })
-                .unwrap_or_else(|_| Err(UploadError::Overloaded))
-        };
-        let (mut pieces, mut leaves) =
-            (stream::iter(Vec::from_iter(chunks)).map(read).buffered(READS), Box::new(Leaves::new(size)));
-        while let Some(piece) = pieces.try_next().await? {
-            leaves = self
-                .perform(move || {
-                    leaves.update(&piece);
-                    Ok(leaves)
-                })
-                .await?;
-        }
-        assert_eq!(leaves.offset, size, "each part was verified against its size");
-        leaves.shape.grow(&mut leaves.hashes);
-        Ok(leaves.hashes)
     }
 
     /// From here on it is an upload like any other that was sealed.
@@ -206,31 +163,4 @@ fn write_durably(disk: &dyn Disk, path: &str, bytes: &[u8]) -> Result<(), Upload
     file.set_len(0)?;
     file.write_at(0, bytes)?;
     file.sync_data().map_err(|error| unsynced(&error))
-}
-
-/// Hashes the chunks of an object from pieces of any size.
-struct Leaves {
-    shape: HashTree,
-    offset: u64,
-    hasher: ChunkHasher,
-    hashes: Vec<Hash>,
-}
-
-impl Leaves {
-    fn new(size: u64) -> Self {
-        Self { shape: HashTree::new(size), offset: 0, hasher: ChunkHasher::new(0), hashes: Vec::new() }
-    }
-
-    fn update(&mut self, mut bytes: &[u8]) {
-        while !bytes.is_empty() {
-            let end = self.shape.bytes_of(self.hashes.len() as u64).end;
-            let (now, rest) = bytes.split_at(bytes.len().min((end - self.offset) as usize));
-            self.hasher.update(now);
-            (self.offset, bytes) = (self.offset + now.len() as u64, rest);
-            if self.offset == end {
-                self.hashes.push(self.hasher.finish(false));
-                self.hasher = ChunkHasher::new(self.hashes.len() as u64);
-            }
-        }
-    }
 }

@@ -16,6 +16,8 @@ mod files;
 mod folder;
 mod footer;
 mod join;
+mod joined_tree;
+mod kept_hashes;
 mod places;
 mod seal;
 mod shards;
@@ -41,6 +43,7 @@ use crate::disk::is_out_of_files;
 use checksums::Checksums;
 use contents::Contents;
 use folder::Folder;
+use kept_hashes::KeptHashes;
 use places::Places;
 use shards::Shards;
 use stored::{read_proved, read_range, whole_body};
@@ -74,6 +77,7 @@ pub struct Uploads {
     folder: Arc<Folder>,
     checksums: Arc<Checksums>,
     joins: Arc<Semaphore>,
+    part_hashes: Arc<Mutex<KeptHashes>>,
     steps: Arc<AtomicU64>,
 }
 
@@ -107,7 +111,8 @@ impl Uploads {
             coming: Arc::default(),
             folder: Arc::default(),
             checksums: Arc::new(Checksums::new()),
-            joins: Arc::new(Semaphore::new(join::JOINS_MAX)),
+            joins: Arc::new(Semaphore::new(joined_tree::JOINS_MAX)),
+            part_hashes: Arc::default(),
             steps: Arc::default(),
         })
     }
@@ -336,6 +341,7 @@ impl Uploads {
     pub async fn remove(&self, id: UploadId) -> Result<(), UploadError> {
         let places = self.places.clone();
         self.shards.linked.lock().remove(&id);
+        self.part_hashes.lock().remove(id);
         self.perform(move || files::remove(&places, id)).await?;
         // Not before: whoever came in between has opened what is gone now.
         let closed = self.coming.lock().remove(&id);

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::part_hashes::{PartHasher, PartHashes, Span};
 use node_env::Blocking;
 use node_storage::uploads::{Area, LargeBody, Part, Proved, UploadError, Uploads};
 
@@ -125,6 +126,57 @@ async fn a_power_loss_at_any_step_leaves_it_whole_or_without_a_trace() {
         }
     }
     assert!(outcomes.iter().all(|count| *count > 0), "{outcomes:?}");
+}
+
+/// Seals parts of these sizes, each with its hashes at the offset that `guess` makes of the true one. Returns the bytes that their join reads.
+async fn read_by_join(sizes: &[usize], guess: impl Fn(u64) -> u64, spoil: impl Fn(&mut PartHashes)) -> usize {
+    let disk = new_disk(1);
+    let uploads = start(&disk);
+    let mut bytes = vec![0; sizes.iter().sum()];
+    Random::new(1, "bytes").fill(&mut bytes);
+    let mut parts = Vec::new();
+    let mut offset = 0;
+    for (id, size) in (100..).map(UploadId).zip(sizes) {
+        let part = &bytes[offset..offset + size];
+        let body = body_of(id, part);
+        let mut hasher = PartHasher::new(Span::new(guess(offset as u64), body.size).unwrap());
+        for (index, chunk) in (0..).zip(part.chunks(MIB)) {
+            uploads.write(id, index, Bytes::copy_from_slice(chunk), None).await.unwrap();
+            hasher.update(chunk);
+        }
+        uploads.seal(&body).await.unwrap();
+        let mut hashes = hasher.finish().unwrap();
+        spoil(&mut hashes);
+        uploads.keep_part_hashes(id, &hashes.encode(&body.hash));
+        parts.push(Part::Sealed(body));
+        offset += size;
+    }
+    let before = disk.read_bytes();
+    let scene = Scene { disk, uploads, parts, body: body_of(ID, &bytes), bytes };
+    scene.join(&scene.uploads).await.unwrap();
+    let read = scene.disk.read_bytes() - before;
+    scene.read(&scene.uploads).await;
+    read as usize
+}
+
+#[tokio::test]
+async fn a_join_reads_one_sample_and_the_chunks_that_parts_share() {
+    for (sizes, chunks) in [
+        (&[3 * MIB, 3 * MIB, 2 * MIB][..], 1),
+        (&[3 * MIB + 7, 3 * MIB + 7, 3 * MIB - 14], 3),
+        (&[3 * MIB - 1, MIB + 2, 4 * MIB - 1], 3),
+    ] {
+        let read = read_by_join(sizes, |offset| offset, |_| {}).await;
+        assert_eq!(read / MIB, chunks, "{sizes:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_join_reads_the_parts_whose_hashes_are_misplaced_or_wrong() {
+    let sizes = [2 * MIB, 2 * MIB + 7, 3 * MIB];
+    let all: usize = sizes.iter().sum();
+    assert!(read_by_join(&sizes, |offset| offset + MIB as u64, |_| {}).await >= all);
+    assert!(read_by_join(&sizes, |offset| offset, |hashes| hashes.chunks.fill([0; 32])).await >= all);
 }
 
 #[tokio::test]

@@ -182,6 +182,7 @@ impl DiskFile for Handle {
         let offset = place(offset)?;
         let number = state.contents[self.at].reads;
         state.contents[self.at].reads += 1;
+        state.read_bytes += buffer.len() as u64;
         if state.struck(DiskFault::ReadError, &self.path, number).is_some() {
             state.bite(DiskFault::ReadError, &self.path);
             return Err(io::Error::from_raw_os_error(EIO));

@@ -79,6 +79,7 @@ struct State {
     power_off_after: Option<(&'static str, u64)>,
     /// Attempts to open a file, and names that listings have returned.
     lookups: std::cell::Cell<u64>,
+    read_bytes: u64,
     /// Operations that changed something, so far: all, and by path (and what else is counted by a name).
     operations: u64,
     counts: BTreeMap<String, u64>,
@@ -119,6 +120,7 @@ impl SimDisk {
             power_off_in: None,
             power_off_after: None,
             lookups: Default::default(),
+            read_bytes: 0,
             operations: 0,
             counts: BTreeMap::new(),
             faults: Faults::default(),
@@ -304,6 +306,11 @@ impl SimDisk {
     /// Operations that changed something, so far.
     pub fn operations(&self) -> u64 {
         self.0.lock().operations
+    }
+
+    /// The bytes that reads have asked for so far.
+    pub fn read_bytes(&self) -> u64 {
+        self.0.lock().read_bytes
     }
 
     /// Attempts to open a file plus the names that listings have returned, so far.
