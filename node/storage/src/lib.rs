@@ -1,6 +1,7 @@
 //! What a node keeps on its disk: registers in [`store`], the bytes of large objects in [`uploads`]. Neither uses the
 //! other, and neither knows of other nodes.
 
+mod checksums;
 mod disk;
 mod key;
 mod large_body;

@@ -6,18 +6,54 @@
 
 use std::iter;
 use std::ops::Range;
+use std::sync::Arc;
 
 use holdfast_core::ids::UploadId;
 use node_env::DiskFile;
+use parking_lot::Mutex;
+use quick_cache::unsync::Cache;
 use twox_hash::XxHash3_128;
+
+use crate::checksums::new_cache;
 
 /// The most parts of one upload, as in S3.
 pub(super) const PARTS_MAX: usize = 10_000;
 const ENTRY_BYTES: usize = 16 + 8;
+/// At most 10 MB.
+const CACHED_LISTS_MAX: usize = 32;
 
 /// Each part's id and end, in ascending order.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Extents(Vec<(UploadId, u64)>);
+
+/// The long lists of extents that were read lately. Each chunk that is read opens its upload anew, and 10,000 parts take 240 kB.
+/// They are found by their stored checksum, so an entry is never out of date.
+pub(super) struct ExtentsCache(Mutex<Cache<[u8; 16], Arc<Extents>>>);
+
+impl ExtentsCache {
+    pub(super) fn new() -> Self {
+        Self(Mutex::new(new_cache(CACHED_LISTS_MAX)))
+    }
+
+    /// As [`Extents::read`].
+    pub(super) fn read(&self, manifest: &dyn DiskFile) -> Option<Arc<Extents>> {
+        let long_count = count_at(manifest, 0).filter(|count| copy_bytes(*count) > copy_bytes(0));
+        let stored = long_count.and_then(|count| manifest.read((4 + count * ENTRY_BYTES) as u64, 16).ok());
+        let Some(checksum) = stored.and_then(|stored| stored.try_into().ok()) else {
+            return Extents::read(manifest).map(Arc::new);
+        };
+        if let Some(cached) = self.0.lock().get(&checksum) {
+            return Some(cached.clone());
+        }
+        match Extents::read_copy(manifest, 0).map(Arc::new) {
+            Some(extents) => {
+                self.0.lock().insert(checksum, extents.clone());
+                Some(extents)
+            }
+            None => Extents::read(manifest).map(Arc::new),
+        }
+    }
+}
 
 impl Extents {
     /// From each part's id and size.
@@ -40,8 +76,8 @@ impl Extents {
     }
 
     fn read_copy(manifest: &dyn DiskFile, at: u64) -> Option<Self> {
-        let count = u32::from_le_bytes(*manifest.read(at, 4).ok()?.first_chunk()?) as usize;
-        let bytes = manifest.read(at, 4 + count.min(PARTS_MAX) * ENTRY_BYTES + 16).ok()?;
+        let count = count_at(manifest, at)?;
+        let bytes = manifest.read(at, 4 + count * ENTRY_BYTES + 16).ok()?;
         let (summed, sum) = bytes.split_last_chunk()?;
         (XxHash3_128::oneshot(summed).to_le_bytes() == *sum).then_some(())?;
         let entry =
@@ -81,6 +117,12 @@ impl Extents {
     }
 }
 
+/// The unverified number of parts in the copy at this offset.
+fn count_at(manifest: &dyn DiskFile, at: u64) -> Option<usize> {
+    let count = u32::from_le_bytes(*manifest.read(at, 4).ok()?.first_chunk()?) as usize;
+    (count <= PARTS_MAX).then_some(count)
+}
+
 fn copy_bytes(parts: usize) -> usize {
     (4 + parts * ENTRY_BYTES + 16).next_power_of_two().max(4096)
 }
@@ -102,6 +144,23 @@ mod tests {
                 spoilt.iter().for_each(|at| file.write_at(*at, &[0xff]).unwrap());
                 assert_eq!(Extents::read(&*file).as_ref(), (spoilt.len() < 2).then_some(&extents));
             }
+        }
+    }
+
+    #[test]
+    fn a_long_list_is_parsed_once_and_never_outlives_its_manifest() {
+        let folder = tempfile::tempdir().unwrap();
+        let file =
+            node_env::real::env(folder.path().to_owned()).unwrap().disk.open("manifest", true).unwrap();
+        let cache = ExtentsCache::new();
+        for size in [5, 6] {
+            let extents = Extents::new((0..PARTS_MAX).map(|at| (UploadId(at as u128), size)));
+            file.write_at(0, &extents.encode()).unwrap();
+            let first = cache.read(&*file).unwrap();
+            assert_eq!(*first, extents);
+            assert!(Arc::ptr_eq(&first, &cache.read(&*file).unwrap()));
+            file.write_at((4 + PARTS_MAX * ENTRY_BYTES) as u64, &[0; 16]).unwrap();
+            assert_eq!(*cache.read(&*file).unwrap(), extents, "the second copy serves");
         }
     }
 

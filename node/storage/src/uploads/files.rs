@@ -136,13 +136,13 @@ pub(super) struct Joined {
     place: Place,
     id: UploadId,
     manifest: Box<dyn DiskFile>,
-    extents: Extents,
+    extents: Arc<Extents>,
 }
 
 impl Joined {
     fn open(places: &Arc<Places>, place: Place, id: UploadId) -> Result<Option<Self>, UploadError> {
         let Some(manifest) = if_found(places.disk.open(&place.manifest(id), false))? else { return Ok(None) };
-        let extents = Extents::read(&*manifest).ok_or(UploadError::Damaged(0))?;
+        let extents = places.extents.read(&*manifest).ok_or(UploadError::Damaged(0))?;
         Ok(Some(Self { places: places.clone(), place, id, manifest, extents }))
     }
 

@@ -8,7 +8,6 @@
 //! What was not sealed when the process ended is hashed anew when somebody asks for it: nothing but the bytes
 //! themselves says which of them a loss of power has left.
 
-mod checksums;
 mod contents;
 mod error;
 mod extents;
@@ -39,8 +38,8 @@ use node_env::{Blocking, DiskFile, Env, real, settle, tasks};
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore, oneshot};
 
+use crate::checksums::Checksums;
 use crate::disk::is_out_of_files;
-use checksums::Checksums;
 use contents::Contents;
 use folder::Folder;
 use kept_hashes::KeptHashes;

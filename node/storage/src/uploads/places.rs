@@ -12,6 +12,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, UploadId};
 use node_env::Disk;
 
+use super::extents::ExtentsCache;
 use super::files::if_found;
 use super::{UploadError, unsynced};
 use crate::store::stored_node;
@@ -72,6 +73,7 @@ pub(super) struct Places {
     node: NodeId,
     has_legacy: bool,
     is_sharded: AtomicBool,
+    pub(super) extents: ExtentsCache,
 }
 
 impl Places {
@@ -92,7 +94,7 @@ impl Places {
             disk.create_dir(&Place::Legacy.folder())?;
         }
         disk.sync_dir("")?;
-        Ok(Self { disk, node, has_legacy, is_sharded: is_sharded.into() })
+        Ok(Self { disk, node, has_legacy, is_sharded: is_sharded.into(), extents: ExtentsCache::new() })
     }
 
     pub(super) fn is_sharded(&self) -> bool {

@@ -15,37 +15,41 @@ use twox_hash::XxHash3_128;
 const CHUNKS_MAX: Limit = Limit::new("cached chunk checksums", 32 << 10, 2);
 
 /// By a chunk's place and hash. Only in memory: nothing of it can be damaged, or out of date.
-pub(super) struct Checksums(Mutex<Cache<(u64, Hash), u128>>);
+pub(crate) struct Checksums(Mutex<Cache<(u64, Hash), u128>>);
 
 impl Checksums {
-    pub(super) fn new() -> Self {
-        // Without a number of shards it asks the machine for its processors, also in the simulator.
-        let options = OptionsBuilder::new()
-            .estimated_items_capacity(CHUNKS_MAX.get())
-            .weight_capacity(CHUNKS_MAX.get() as u64)
-            .shards(1)
-            .build()
-            .expect("both capacities are given");
-        Self(Mutex::new(Cache::with_options(options, UnitWeighter, Default::default(), Default::default())))
+    pub(crate) fn new() -> Self {
+        Self(Mutex::new(new_cache(CHUNKS_MAX.get())))
     }
 
     /// The hash of a chunk, which is remembered with its checksum. `is_only`: its object has no other.
-    pub(super) fn hash(&self, index: u64, bytes: &[u8], is_only: bool) -> Hash {
+    pub(crate) fn hash(&self, index: u64, bytes: &[u8], is_only: bool) -> Hash {
         self.remember(index, bytes, ChunkHasher::new(index).update(bytes).finish(is_only))
     }
 
     /// The same for bytes that this process has just hashed.
-    pub(super) fn remember(&self, index: u64, bytes: &[u8], hash: Hash) -> Hash {
+    pub(crate) fn remember(&self, index: u64, bytes: &[u8], hash: Hash) -> Hash {
         let checksum = XxHash3_128::oneshot(bytes);
         self.0.lock().insert((index, hash), checksum);
         hash
     }
 
     /// Whether these bytes are known to have that hash.
-    pub(super) fn know(&self, index: u64, bytes: &[u8], hash: Hash) -> bool {
+    pub(crate) fn know(&self, index: u64, bytes: &[u8], hash: Hash) -> bool {
         let checksum = self.0.lock().get(&(index, hash)).copied();
         checksum.is_some_and(|checksum| checksum == XxHash3_128::oneshot(bytes))
     }
+}
+
+/// A cache of so many entries. Without a number of shards it would ask the machine for its processors, also in the simulator.
+pub(crate) fn new_cache<K: Eq + std::hash::Hash, V>(entries: usize) -> Cache<K, V> {
+    let options = OptionsBuilder::new()
+        .estimated_items_capacity(entries)
+        .weight_capacity(entries as u64)
+        .shards(1)
+        .build()
+        .expect("both capacities are given");
+    Cache::with_options(options, UnitWeighter, Default::default(), Default::default())
 }
 
 #[cfg(test)]
