@@ -1,4 +1,4 @@
-//! Checksums of the chunks that this node has hashed lately.
+//! Checksums of the chunks and smaller bodies that this node has hashed lately.
 //!
 //! A chunk that is read from the page cache costs more for its BLAKE3 than for the read. Bytes with the checksum of those
 //! that were hashed before have the same hash, unless somebody has made them so on purpose: a disk does not. What comes
@@ -13,6 +13,9 @@ use twox_hash::XxHash3_128;
 
 /// 32 GiB of chunks, in some 3 MiB. What is older mostly comes from the disk, which is slower than the hash.
 const CHUNKS_MAX: Limit = Limit::new("cached chunk checksums", 32 << 10, 2);
+
+/// Hashing a shorter body takes a few microseconds, which is not worth an entry.
+const BODY_BYTES_MIN: usize = 16 << 10;
 
 /// By a chunk's place and hash. Only in memory: nothing of it can be damaged, or out of date.
 pub(crate) struct Checksums(Mutex<Cache<(u64, Hash), u128>>);
@@ -32,6 +35,21 @@ impl Checksums {
         let checksum = XxHash3_128::oneshot(bytes);
         self.0.lock().insert((index, hash), checksum);
         hash
+    }
+
+    /// Whether a body of one chunk has this hash. Only its first verification computes the BLAKE3.
+    pub(crate) fn verify_body(&self, body: &[u8], hash: Hash) -> bool {
+        if body.len() < BODY_BYTES_MIN {
+            return blake3::hash(body) == hash;
+        }
+        if self.know(0, body, hash) {
+            return true;
+        }
+        let is_intact = blake3::hash(body) == hash;
+        if is_intact {
+            self.remember(0, body, hash);
+        }
+        is_intact
     }
 
     /// Whether these bytes are known to have that hash.
@@ -70,6 +88,23 @@ mod tests {
             bytes[bit / 8] ^= 1 << (bit % 8);
             assert!(!checksums.know(2, &bytes, hash), "bit {bit}");
             bytes[bit / 8] ^= 1 << (bit % 8);
+        }
+    }
+
+    #[test]
+    fn a_body_that_was_verified_is_refused_once_it_is_corrupt() {
+        let checksums = Checksums::new();
+        for size in [600, BODY_BYTES_MIN, 600 << 10] {
+            let mut body = vec![7; size];
+            let hash = blake3::hash(&body).into();
+            for at in [0, size / 2, size - 1] {
+                assert!(checksums.verify_body(&body, hash));
+                body[at] ^= 1;
+                assert!(!checksums.verify_body(&body, hash));
+                assert!(!checksums.verify_body(&body, hash), "corrupt bytes were remembered");
+                body[at] ^= 1;
+            }
+            assert_eq!(checksums.know(0, &body, hash), size >= BODY_BYTES_MIN);
         }
     }
 }

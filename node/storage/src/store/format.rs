@@ -21,6 +21,7 @@ use holdfast_proto::v1;
 use prost::Message as _;
 
 use super::error::StoreError;
+use crate::checksums::Checksums;
 use crate::store::index::memtable::Entry;
 
 /// The newest format of a data folder that this version opens.
@@ -256,16 +257,26 @@ fn without_body(mut record: Record) -> Record {
 
 /// Decodes an entry's record, everything verified; without `with_body` only its head.
 pub(super) fn decode_entry(key: &[u8], entry: &Entry, with_body: bool) -> Result<Record, StoreError> {
+    if with_body { decode_whole(key, entry, None) } else { Ok(decode_head(key, &entry.head)?.1) }
+}
+
+/// Decodes an entry's record with its body. `checksums` spares the hash of a body that was verified lately.
+pub(super) fn decode_whole(
+    key: &[u8],
+    entry: &Entry,
+    checksums: Option<&Checksums>,
+) -> Result<Record, StoreError> {
     let wrong = |what: &str| StoreError::Integrity(format!("the record of {}: {what}", readable(key)));
     let (checked, mut record) = decode(key, &entry.head, |record| record)?;
-    if !with_body {
-        return Ok(without_body(record));
-    }
     if checked.place == Place::Beside
         && let State::Object(object) = &mut record.state
     {
         let body = entry.body.clone().ok_or_else(|| wrong("its body is missing"))?;
-        if body.len() as u64 != object.size || *blake3::hash(&body).as_bytes() != object.hash {
+        let has_hash = match checksums {
+            Some(checksums) => checksums.verify_body(&body, object.hash),
+            None => blake3::hash(&body) == object.hash,
+        };
+        if body.len() as u64 != object.size || !has_hash {
             return Err(wrong("its body does not match its hash"));
         }
         object.set_body(Body::Inline(&body));

@@ -359,7 +359,10 @@ impl Shared {
         entry: &Entry,
         with_body: bool,
     ) -> Result<Record, StoreError> {
-        match (format::decode_entry(key, entry, with_body), entry.location) {
+        if !with_body {
+            return self.counted(format::decode_entry(key, entry, false));
+        }
+        match (format::decode_whole(key, entry, Some(&self.bodies.checksums)), entry.location) {
             (Err(_), Some(location)) if format::decode_entry(key, entry, false).is_ok() => {
                 Err(self.bodies.on_mismatch(key, location))
             }

@@ -11,6 +11,7 @@ use node_env::{Disk, DiskFile};
 use super::frame;
 use super::location::Location;
 use super::segments::{Kind, Segments};
+use crate::checksums::Checksums;
 use crate::disk::is_out_of_files;
 use crate::store::error::StoreError;
 use crate::store::format;
@@ -35,6 +36,7 @@ pub(in crate::store) enum Source {
 pub(in crate::store) struct Bodies {
     pub(in crate::store) segments: Segments,
     pub(in crate::store) damage: BodyDamage,
+    pub(in crate::store) checksums: Checksums,
     integrity_errors: Arc<AtomicU64>,
 }
 
@@ -43,6 +45,7 @@ impl Bodies {
         Self {
             segments: Segments::new(disk.clone()),
             damage: BodyDamage::new(disk.clone()),
+            checksums: Checksums::new(),
             integrity_errors,
         }
     }
@@ -55,8 +58,9 @@ impl Bodies {
         location: Location,
         source: Source,
     ) -> Result<Record, StoreError> {
+        let checksums = (source != Source::Device).then_some(&self.checksums);
         let verified = |body: Vec<u8>| {
-            format::decode_entry(key, &Entry { body: Some(body.into()), ..entry.clone() }, true)
+            format::decode_whole(key, &Entry { body: Some(body.into()), ..entry.clone() }, checksums)
         };
         let (segment, offset, bytes) = (location.segment(), location.offset(), location.bytes as usize);
         let file = match source {
