@@ -75,11 +75,13 @@ impl EncryptedFile {
         }
     }
 
-    /// `stored` was read as [`span`] says.
-    fn contents<'a>(&self, offset: u64, stored: &'a mut [u8]) -> &'a [u8] {
+    /// Decrypts in place what was read as [`span`] says.
+    fn contents(&self, offset: u64, mut stored: Vec<u8>) -> Vec<u8> {
         let end = stored.len() - BLOCK;
         self.cipher.decrypt(floor(offset), &mut stored[..end.next_multiple_of(BLOCK)]);
-        &stored[(offset % BLOCK_BYTES) as usize..end]
+        stored.truncate(end);
+        stored.drain(..(offset % BLOCK_BYTES) as usize);
+        stored
     }
 }
 
@@ -99,16 +101,20 @@ impl DiskFile for EncryptedFile {
             return Ok(read);
         }
         let lock = self.lock.read();
-        let mut stored = self.inner.read(floor(offset), span(offset, bytes))?;
+        let stored = self.inner.read(floor(offset), span(offset, bytes))?;
         drop(lock);
-        Ok(self.contents(offset, &mut stored).to_vec())
+        Ok(self.contents(offset, stored))
     }
 
     fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> bool {
-        let mut stored = vec![0; span(offset, buffer.len())];
-        let is_read =
-            self.lock.try_read().is_some_and(|_lock| self.inner.read_at_once(floor(offset), &mut stored));
-        is_read.then(|| buffer.copy_from_slice(self.contents(offset, &mut stored))).is_some()
+        self.read_cached(offset, buffer.len()).map(|read| buffer.copy_from_slice(&read)).is_some()
+    }
+
+    fn read_cached(&self, offset: u64, bytes: usize) -> Option<Vec<u8>> {
+        let lock = self.lock.try_read()?;
+        let stored = self.inner.read_cached(floor(offset), span(offset, bytes))?;
+        drop(lock);
+        Some(self.contents(offset, stored))
     }
 
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {

@@ -169,6 +169,11 @@ pub trait DiskFile: Send + Sync + 'static {
     fn read_at_once(&self, _offset: u64, _buffer: &mut [u8]) -> bool {
         false
     }
+    /// As [`Self::read_at_once`], into a new buffer that need not be filled with zeros first.
+    fn read_cached(&self, offset: u64, bytes: usize) -> Option<Vec<u8>> {
+        let mut buffer = vec![0; bytes];
+        self.read_at_once(offset, &mut buffer).then_some(buffer)
+    }
     /// Writes all of `data` at `offset`, growing the file where needed.
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()>;
     /// Where the next byte is, at `offset` or after it, that was ever written; `None`: there is none. What lies between

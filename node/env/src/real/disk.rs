@@ -225,6 +225,26 @@ impl DiskFile for RealFile {
         rustix::io::preadv2(&self.0, &mut [io::IoSliceMut::new(buffer)], offset, flags) == Ok(bytes)
     }
 
+    #[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+    #[allow(unsafe_code, reason = "rustix has preadv2 only for initialized memory")]
+    fn read_cached(&self, offset: u64, bytes: usize) -> Option<Vec<u8>> {
+        use std::os::fd::AsRawFd as _;
+
+        let mut buffer = Vec::<u8>::with_capacity(bytes);
+        let target = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: bytes };
+        let file = libc::c_long::from(self.0.as_raw_fd());
+        let flags = libc::c_long::from(libc::RWF_NOWAIT);
+        // SAFETY: the kernel writes at most `bytes` bytes, which the buffer has room for. The offset's high word is unused.
+        let read =
+            unsafe { libc::syscall(libc::SYS_preadv2, file, &raw const target, 1_i64, offset, 0_i64, flags) };
+        if usize::try_from(read) != Ok(bytes) {
+            return None;
+        }
+        // SAFETY: the kernel has written all of them.
+        unsafe { buffer.set_len(bytes) };
+        Some(buffer)
+    }
+
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.0.write_all_at(data, offset)
     }
@@ -331,6 +351,9 @@ mod tests {
         // Whether it can depends on the file system.
         assert!(!file.read_at_once(2, &mut read) || &read == b"cdef");
         assert!(!file.read_at_once(3, &mut read));
+        let expected = file.read_at_once(2, &mut read).then_some(read.to_vec());
+        assert_eq!(file.read_cached(2, 4), expected);
+        assert_eq!(file.read_cached(3, 4), None);
     }
 
     #[test]

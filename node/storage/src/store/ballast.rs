@@ -196,6 +196,10 @@ impl DiskFile for File {
         self.file.read(offset, bytes)
     }
 
+    fn read_cached(&self, offset: u64, bytes: usize) -> Option<Vec<u8>> {
+        self.file.read_cached(offset, bytes)
+    }
+
     fn read_at_once(&self, offset: u64, buffer: &mut [u8]) -> bool {
         self.file.read_at_once(offset, buffer)
     }

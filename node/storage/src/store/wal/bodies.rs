@@ -66,12 +66,7 @@ impl Bodies {
         let file = match source {
             Source::PageCache => {
                 let file = self.segments.if_open(segment).ok_or(StoreError::Overloaded)?;
-                let mut body = vec![0; bytes];
-                return if file.read_at_once(offset, &mut body) {
-                    verified(body)
-                } else {
-                    Err(StoreError::Overloaded)
-                };
+                return verified(file.read_cached(offset, bytes).ok_or(StoreError::Overloaded)?);
             }
             Source::Any => self.segments.shared(segment),
             Source::Device => self.segments.open(segment).inspect(|file| {
