@@ -13,10 +13,12 @@ use crate::Failure;
 /// The default of the AWS tools.
 const PART_BYTES: usize = 8 * MIB;
 
-pub(super) const WORKLOADS: [Workload; 7] = [
+pub(super) const WORKLOADS: [Workload; 9] = [
     Workload { name: "put-1k", kind: Kind::Put, bytes: 1024, in_flight: 64 },
     Workload { name: "get-1k", kind: Kind::Get { keys: 1000 }, bytes: 1024, in_flight: 64 },
+    Workload { name: "get-64k", kind: Kind::Get { keys: 1000 }, bytes: 64 << 10, in_flight: 16 },
     Workload { name: "put-600k", kind: Kind::Put, bytes: 600 << 10, in_flight: 8 },
+    Workload { name: "get-600k", kind: Kind::Get { keys: 200 }, bytes: 600 << 10, in_flight: 8 },
     Workload { name: "put-4m", kind: Kind::Put, bytes: 4 * MIB, in_flight: 4 },
     Workload { name: "get-4m", kind: Kind::Get { keys: 16 }, bytes: 4 * MIB, in_flight: 4 },
     Workload { name: "single", kind: Kind::Single, bytes: PART_BYTES, in_flight: 1 },
