@@ -149,7 +149,13 @@ mod tests {
     fn places_of(node: u128) -> Places {
         let folder = tempfile::tempdir().unwrap();
         let disk = node_env::real::env(folder.path().to_owned()).unwrap().disk;
-        Places { disk, node: NodeId(node), has_legacy: false, is_sharded: true.into() }
+        Places {
+            disk,
+            node: NodeId(node),
+            has_legacy: false,
+            is_sharded: true.into(),
+            extents: ExtentsCache::new(),
+        }
     }
 
     #[test]
