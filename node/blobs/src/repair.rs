@@ -64,6 +64,28 @@ impl Damage {
         is_news
     }
 
+    fn contains(&self, upload: UploadId, index: u64) -> bool {
+        self.chunks.lock().contains_key(&(upload, index))
+    }
+
+    /// Each corrupt body, with its corrupt chunks.
+    fn by_upload(&self) -> Vec<(LargeBody, Vec<u64>)> {
+        let mut bodies: Vec<(LargeBody, Vec<u64>)> = Vec::new();
+        for ((upload, index), chunk) in &*self.chunks.lock() {
+            match bodies.last_mut().filter(|(body, _)| body.upload == *upload) {
+                Some((_, indexes)) => indexes.push(*index),
+                None => bodies.push((chunk.body.clone(), vec![*index])),
+            }
+        }
+        bodies
+    }
+
+    /// Whether some chunk of this upload was unrecoverable at the last attempt to repair it.
+    pub fn is_unrecoverable(&self, upload: UploadId) -> bool {
+        let chunks = self.chunks.lock();
+        chunks.range((upload, 0)..=(upload, u64::MAX)).any(|(_, chunk)| chunk.fetched != NotFetched::ForNow)
+    }
+
     fn on_not_fetched(&self, upload: UploadId, index: u64, why: NotFetched) {
         self.chunks.lock().entry((upload, index)).and_modify(|chunk| chunk.fetched = why);
     }
@@ -143,20 +165,22 @@ impl BlobRepair {
                 if self.store.failed().is_some() {
                     return;
                 }
-                let known: Vec<_> = self
-                    .damage
-                    .chunks
-                    .lock()
-                    .iter()
-                    .map(|((_, index), chunk)| (chunk.body.clone(), *index))
-                    .collect();
+                let known = self.damage.by_upload();
                 let looks = looked.is_none_or(|at: Instant| at.elapsed() >= LOOK_AGAIN.get());
                 if looks {
                     looked = Some(Instant::now());
                 }
-                let mend = |(body, index)| {
+                // The chunks of one upload go in turn, since each needs its claim.
+                let mend = |(body, indexes): (LargeBody, Vec<u64>)| {
                     let this = self.clone();
-                    async move { this.mend_chunk(&body, index, looks).await }
+                    async move {
+                        let mut is_any = false;
+                        for index in indexes {
+                            is_any |= this.damage.contains(body.upload, index)
+                                && this.mend_chunk(&body, index, looks).await;
+                        }
+                        is_any
+                    }
                 };
                 let mends = stream::iter(known).map(mend).buffer_unordered(MENDED_AT_A_TIME);
                 let is_any = mends.fold(false, async |any, one| any | one).await;
