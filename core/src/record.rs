@@ -141,6 +141,18 @@ impl Object {
         self.body = None;
     }
 
+    /// Puts zeros in place of a body that no replica can read. They fail its hash, and so are never served.
+    pub fn set_placeholder(&mut self) {
+        self.body = Some(Bytes::from(alloc::vec![0; self.size as usize]));
+    }
+
+    /// Whether its body is such a placeholder.
+    pub fn has_placeholder(&self) -> bool {
+        self.body.as_ref().is_some_and(|body| {
+            !body.is_empty() && body.iter().all(|byte| *byte == 0) && blake3::hash(body) != self.hash
+        })
+    }
+
     /// Errors unless it has or names all its bytes, in one place.
     pub fn check_whole(&self) -> Result<(), &'static str> {
         match self.body() {

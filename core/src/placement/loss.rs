@@ -80,9 +80,16 @@ impl Layout {
     }
 
     /// Whether this partition's move may end without its unrecoverable bodies. A bad sector can be readable again later, so
-    /// a leaving node keeps its copy unless the move must replace a lost replica.
+    /// a leaving node keeps its copy unless the move must replace a lost replica, or add replicas.
     pub fn gives_up_unrecoverable(&self, partition: Partition) -> bool {
-        self.partition(partition).replicas.iter().any(|node| self.is_lost(*node))
+        let place = self.partition(partition);
+        place.replicas.len() < place.goal().len() || place.replicas.iter().any(|node| self.is_lost(*node))
+    }
+
+    /// Whether a leader may write a record of this partition again without its unrecoverable body. A record that only some
+    /// replicas hold can otherwise be neither completed nor dropped. A sole replica has no such records.
+    pub fn completes_unrecoverable(&self, partition: Partition) -> bool {
+        self.partition(partition).replicas.len() > 1 && self.gives_up_unrecoverable(partition)
     }
 }
 
@@ -152,7 +159,11 @@ mod tests {
             assert_eq!(layout.is_unrecoverable(partition, but_for(&[3])), is_lost);
             assert!(!layout.is_unrecoverable(partition, but_for(&[3, 4])), "a next replica may have a copy");
             assert_eq!(layout.gives_up_unrecoverable(partition), is_lost);
+            assert_eq!(layout.completes_unrecoverable(partition), is_lost);
         }
+        let sole_survivor = alike(layout, &[1], Some(&[1, 2, 4]));
+        assert!(sole_survivor.gives_up_unrecoverable(partition));
+        assert!(!sole_survivor.completes_unrecoverable(partition));
     }
 
     #[test]

@@ -74,6 +74,17 @@ pub struct Blobs {
     sealer: Arc<Sealer>,
 }
 
+/// Why a replica must hold a body.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Holding {
+    /// For a proposal, which needs every byte.
+    Proposal,
+    /// For an earlier write that a leader completes after a loss. Unrecoverable chunks are left out.
+    Completion,
+    /// For a chosen record. Missing chunks come at the pace of rebalancing, and unrecoverable ones are left out.
+    Copy,
+}
+
 /// A body that is durable on this replica, and stays while its record is stored.
 pub struct Held<'a> {
     local: &'a LocalBlobs,
@@ -130,12 +141,12 @@ impl Blobs {
         self.server.on_bytes(Asker::Peer, ask, reply);
     }
 
-    /// Makes the body of a proposed record durable here. `is_copy`: the record is chosen already, so missing chunks come at the
-    /// pace of rebalancing, and unrecoverable ones are left out.
-    pub async fn hold(&self, body: LargeBody, is_copy: bool) -> Option<Held<'_>> {
+    /// Makes the body of a record durable here.
+    pub async fn hold(&self, body: LargeBody, holding: Holding) -> Option<Held<'_>> {
+        let is_copy = holding == Holding::Copy;
         let _claim = self.local.claim_of(body.upload).write_owned().await;
         let held = match self.sealer.hold(&body, is_copy).await {
-            Err(error) if is_copy => Box::pin(self.repair.salvage(&body, error)).await,
+            Err(error) if holding != Holding::Proposal => Box::pin(self.repair.salvage(&body, error)).await,
             held => held,
         };
         if let Err(error) = held {

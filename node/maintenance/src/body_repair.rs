@@ -1,7 +1,7 @@
 //! Replaces corrupt bodies of up to 1 MiB with a replica's copy. The local head is intact and names the hash, so any one
 //! replica will do. If none has that version, anti-entropy replaces the whole record.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,15 +11,12 @@ use holdfast_core::background::Amount;
 use holdfast_core::error::Code;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::ObjectName;
-use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::placement::Layout;
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use node_cluster::{Cluster, Purpose};
 use node_env::Workers;
 use node_replication::{CopyPacer, NotFetched};
 use node_storage::store::{Store, StoreError};
-use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::record_copier::{RETRY_EVERY, read_from};
@@ -33,8 +30,6 @@ pub(crate) struct BodyRepair {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) store: Store,
     pub(crate) pacer: Arc<CopyPacer>,
-    /// Why the last round could not repair these bodies.
-    pub(crate) unrepaired: Mutex<BTreeMap<ObjectName, NotFetched>>,
 }
 
 impl BodyRepair {
@@ -45,34 +40,24 @@ impl BodyRepair {
             let names = self.store.corrupt_bodies();
             if names.is_empty() {
                 pause = RETRY_EVERY;
-                self.unrepaired.lock().clear();
                 changes.changed().await.expect("the store holds the sender");
                 continue;
             }
-            let repairs = names.into_iter().map(|name| {
-                let this = &self;
-                async move { this.repair(&name).await.err().map(|why| (name, why)) }
-            });
-            let outcomes: Vec<_> =
-                stream::iter(Vec::from_iter(repairs)).buffer_unordered(REPAIRS_MAX).collect().await;
-            *self.unrepaired.lock() = outcomes.into_iter().flatten().collect();
+            let this = &self;
+            let repair = |name| async move {
+                match this.repair(&name).await {
+                    Ok(()) => {}
+                    Err(NotFetched::ForNow) => this.store.set_unrecoverable(&name, None),
+                    Err(NotFetched::Unrecoverable(config)) => {
+                        this.store.set_unrecoverable(&name, Some(config));
+                    }
+                }
+            };
+            stream::iter(names).for_each_concurrent(REPAIRS_MAX, repair).await;
             Workers::did("tried to repair corrupt bodies");
             sleep(pause).await;
             pause = (2 * pause).min(RETRY_MAX);
         }
-    }
-
-    /// The partitions with a corrupt body that a voter of this layout may still supply.
-    pub(crate) fn repairable_partitions(&self, layout: &Layout) -> PartitionSet {
-        if self.store.has_unverified_bodies() {
-            return self.store.partitions_with_corrupt_bodies();
-        }
-        let unrepaired = self.unrepaired.lock();
-        let repairable = |name: &ObjectName| {
-            let unrecoverable = NotFetched::Unrecoverable(layout.partition(name.partition()).config);
-            (unrepaired.get(name) != Some(&unrecoverable)).then(|| name.partition())
-        };
-        self.store.corrupt_bodies().iter().filter_map(repairable).collect()
     }
 
     /// The body with this hash, from any voter that has it under this key. This replica may have it at an older ballot.
@@ -82,7 +67,7 @@ impl BodyRepair {
         let body_of =
             |record: Record| record.object().filter(|object| object.hash == *hash)?.body().inline().cloned();
         let mut lacking = BTreeSet::new();
-        let mut is_corrupt_elsewhere = false;
+        let mut is_any_corrupt = false;
         for &node in quorum.voters() {
             let held = if node == self.cluster.me {
                 self.store.read_aside(name, true).await.map_err(|error| match error {
@@ -97,13 +82,13 @@ impl BodyRepair {
             match held.map(|held| held.and_then(|(_, record)| body_of(record))) {
                 Ok(Some(body)) => return Ok(body),
                 Ok(None) => {}
-                Err(Code::Integrity) => is_corrupt_elsewhere |= node != self.cluster.me,
+                Err(Code::Integrity) => is_any_corrupt = true,
                 Err(_) => continue,
             }
             lacking.insert(node);
         }
-        let is_unrecoverable = is_corrupt_elsewhere
-            && view.layout.is_unrecoverable(name.partition(), |node| lacking.contains(&node));
+        let is_unrecoverable =
+            is_any_corrupt && view.layout.is_unrecoverable(name.partition(), |node| lacking.contains(&node));
         Err(if is_unrecoverable { NotFetched::Unrecoverable(quorum.config()) } else { NotFetched::ForNow })
     }
 

@@ -7,29 +7,29 @@ use holdfast_core::ids::ObjectName;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
 use node_replication::BlobRepair;
-
-use crate::body_repair::BodyRepair;
+use node_storage::store::Store;
 
 /// Reports what both kinds of repair know.
 pub(crate) struct Corruption {
-    pub(crate) small: Arc<BodyRepair>,
+    pub(crate) store: Store,
     pub(crate) large: Arc<BlobRepair>,
 }
 
 impl Corruption {
     pub(crate) fn objects(&self) -> BTreeSet<ObjectName> {
         let mut names = self.large.damage.objects();
-        names.extend(self.small.store.corrupt_bodies());
+        names.extend(self.store.corrupt_bodies());
         names
     }
 
     pub(crate) fn partitions(&self) -> PartitionSet {
-        &self.large.damage.partitions() | &self.small.store.partitions_with_corrupt_bodies()
+        &self.large.damage.partitions() | &self.store.partitions_with_corrupt_bodies()
     }
 
     /// The partitions in which another voter may still have an intact copy of a corrupt body.
     pub(crate) fn repairable_partitions(&self, layout: &Layout) -> PartitionSet {
-        &self.large.damage.repairable_partitions(layout) | &self.small.repairable_partitions(layout)
+        &self.large.damage.repairable_partitions(layout)
+            | &self.store.partitions_with_repairable_bodies(layout)
     }
 
     /// The partitions whose moves must not end, because a leaving node may have the last good copy of a body.

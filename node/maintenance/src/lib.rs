@@ -113,13 +113,8 @@ impl Maintenance {
         let mut workers = Workers::on(&cluster().roster);
 
         let fencer = Arc::new(Fencer { cluster: cluster(), store: store() });
-        let bodies = Arc::new(BodyRepair {
-            cluster: cluster(),
-            store: store(),
-            pacer: pacer.clone(),
-            unrepaired: Default::default(),
-        });
-        let corruption = Arc::new(Corruption { small: bodies.clone(), large: blob_repair.clone() });
+        let bodies = Arc::new(BodyRepair { cluster: cluster(), store: store(), pacer: pacer.clone() });
+        let corruption = Arc::new(Corruption { store: store(), large: blob_repair.clone() });
         let copier = Arc::new(RecordCopier {
             cluster: cluster(),
             store: store(),

@@ -295,7 +295,15 @@ impl RecordCopier {
             let quorum = view.quorum(name.partition());
             let deadline = Instant::now() + PATIENCE;
             let known = self.store.purged(name.partition()).term;
-            match self.reader.quorum_read(quorum, &name, false, deadline).await {
+            let mut found = self.reader.quorum_read(quorum, &name, false, deadline).await;
+            // A replica with a corrupt body answers only for its head.
+            if matches!(found, Found::Unavailable)
+                && view.layout.completes_unrecoverable(name.partition())
+                && matches!(self.reader.quorum_read(quorum, &name, true, deadline).await, Found::Resolve)
+            {
+                found = Found::Resolve;
+            }
+            match found {
                 Found::Chosen(Some((chosen, record))) if chosen >= ballot => {
                     return self.install(&name, chosen, record, known, no_room).await;
                 }
@@ -304,6 +312,10 @@ impl RecordCopier {
                     sometimes!("a half written record is written again, so that every replica gets it");
                     // Whatever comes of it, the next look tells.
                     let _ = self.router.renew(&name, deadline).await;
+                    if Instant::now() >= deadline {
+                        // Its body may be corrupt, and the rest of the walk must not wait for it five times.
+                        return false;
+                    }
                 }
                 Found::Unavailable if on_unavailable == Unavailable::Skip => return false,
                 Found::Unavailable => sleep(RETRY_EVERY).await,
@@ -332,23 +344,16 @@ impl RecordCopier {
         if object.body() != Body::Omitted {
             return None;
         }
-        let body = match self.bodies.fetch(name, &object.hash).await {
-            Ok(body) => body,
+        match self.bodies.fetch(name, &object.hash).await {
+            Ok(body) => object.set_body(Body::Inline(&body)),
             // A shorter body is a part of its head, and no read would compare it with its hash.
             Err(NotFetched::Unrecoverable(_)) if object.size > BODY_INSIDE_BYTES_MAX as u64 => {
                 sometimes!("a record is copied without its unrecoverable body");
-                Bytes::from(vec![0; object.size as usize])
+                object.set_placeholder();
             }
             Err(_) => return None,
-        };
-        object.set_body(Body::Inline(&body));
-        let is_stored = self.install(name, ballot, record, known, no_room).await;
-        // This read records a placeholder as corrupt, before the partition can count as copied.
-        if self.store.read_aside(name, true).await.is_err() {
-            // A start finds only checkpointed corruption again.
-            self.store.checkpoint_soon();
         }
-        Some(is_stored)
+        Some(self.install(name, ballot, record, known, no_room).await)
     }
 
     async fn install(

@@ -6,13 +6,13 @@ use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::events::Queue;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{ObjectName, OpId, Partition};
-use holdfast_core::record::Record;
+use holdfast_core::record::{Object, Record, State};
 use holdfast_core::register::Purge;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
-use node_blobs::Blobs;
+use node_blobs::{Blobs, Holding};
 use node_cluster::{Cluster, CopyPacer};
 use node_env::tasks;
 use node_storage::name_of;
@@ -52,6 +52,11 @@ impl Acceptor {
             return self.submit(ReplicaOp::Learn { name, term, with_body }, on_done);
         }
         let this = self.clone();
+        if with_body && self.store.is_unrecoverable(&name, term.config) && self.completes_unrecoverable(&name)
+        {
+            drop(tasks::spawn(async move { on_done(this.learn_with_placeholder(name, term).await) }));
+            return;
+        }
         self.store.read_then(name.clone(), with_body, move |holds| {
             // Still: what was read is of no later term. What is lost, the store may be able to say so.
             if !this.has_promised(&name, term) || matches!(holds, Err(StoreError::Lost)) {
@@ -64,6 +69,34 @@ impl Acceptor {
                 ReplicaAnswer::Learned(holds.map(|(ballot, record)| (ballot, Arc::new(record))))
             }));
         });
+    }
+
+    /// As [`Self::learn`], with a placeholder if the body is still corrupt.
+    async fn learn_with_placeholder(
+        &self,
+        name: ObjectName,
+        term: Term,
+    ) -> Result<ReplicaAnswer, StoreError> {
+        let learn = |with_body| self.store.apply(ReplicaOp::Learn { name: name.clone(), term, with_body });
+        let head = learn(false).await?;
+        let whole = learn(true).await;
+        let (ReplicaAnswer::Learned(Some((ballot, record))), Err(StoreError::Integrity(_))) = (&head, &whole)
+        else {
+            return whole;
+        };
+        // The error must be that of this very record's body.
+        if learn(false).await? != head || !self.store.is_unrecoverable(&name, term.config) {
+            return whole;
+        }
+        let mut record = Record::clone(record);
+        let State::Object(object) = &mut record.state else { return whole };
+        sometimes!("a leader is given a placeholder for an unrecoverable body");
+        object.set_placeholder();
+        Ok(ReplicaAnswer::Learned(Some((*ballot, Arc::new(record)))))
+    }
+
+    fn completes_unrecoverable(&self, name: &ObjectName) -> bool {
+        self.cluster.view().is_some_and(|view| view.layout.completes_unrecoverable(name.partition()))
     }
 
     /// Whether the own replica stands by this term: durably, and by no later one.
@@ -124,12 +157,29 @@ impl Acceptor {
             }
             on_done(answer);
         };
+        if record.object().is_some_and(Object::has_placeholder) {
+            let store = self.store.clone();
+            let name = name.clone();
+            drop(tasks::spawn(async move {
+                let answer = store.apply(op).await;
+                // This read records the body as corrupt. A start finds that again only after a checkpoint.
+                drop(store.read_aside(&name, true).await);
+                store.checkpoint_soon();
+                on_done(answer);
+            }));
+            return;
+        }
         let Some(body) = op.large_body() else { return self.submit(op, on_done) };
+        let holding = if !is_accept {
+            Holding::Copy
+        } else if record.version.0 != ballot && self.completes_unrecoverable(name) {
+            Holding::Completion
+        } else {
+            Holding::Proposal
+        };
         let (this, register) = (self.clone(), name.clone());
         tasks::spawn(async move {
-            // The pace is for what is copied.
-            let is_copy = matches!(op, ReplicaOp::Install { .. });
-            let Some(held) = this.blobs.hold(body, is_copy).await else {
+            let Some(held) = this.blobs.hold(body, holding).await else {
                 sometimes!("a replica cannot accept a record because it lacks the bytes");
 
                 return on_done(Err(StoreError::NotWhole(

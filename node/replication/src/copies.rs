@@ -38,8 +38,8 @@ impl CopyReader {
     pub(crate) async fn own_copy(&self, name: &ObjectName, with_body: bool) -> Result<Held, ()> {
         self.store.read_aside(name, with_body).await.map_err(|error| {
             sometimes!("a node cannot read its own copy of a key");
-            // What is lost was told once.
-            if error != StoreError::Lost {
+            // A lost record or a corrupt body was logged when it was found.
+            if error != StoreError::Lost && !self.store.has_corrupt_body(name) {
                 tracing::error!(%name, %error, "cannot read the local replica");
             }
         })

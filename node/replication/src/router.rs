@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::events::Notice;
 use holdfast_core::ids::{NodeId, ObjectName, OpId, Partition};
-use holdfast_core::record::{BODY_BYTES_MAX, Record};
+use holdfast_core::record::{BODY_BYTES_MAX, Object, Record};
 use holdfast_core::register::{Answer, Request};
 use holdfast_core::sometimes;
 use holdfast_core::system_table::Reserve;
@@ -412,6 +412,8 @@ impl Router {
                 if head.object().is_none() {
                     return Err(Error::not_found(head.tombstone_version()));
                 }
+                let has_placeholder = head.object().is_some_and(Object::has_placeholder);
+                let head = if has_placeholder { Arc::new(head.head()) } else { head };
                 if head_only || head.is_whole() {
                     self.audit.tell_served(name, &head);
                     return Ok(Done::Record(Record::clone(&head)));

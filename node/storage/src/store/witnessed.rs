@@ -86,7 +86,7 @@ pub(super) fn committed(shared: &Shared, frame: &Bytes, judged: &[Judged]) {
             Judged::Stored { key, placed, installed } => {
                 let (_, entry) = placed.entry(frame);
                 let may_be_placeholder =
-                    *installed && entry.body.as_ref().is_some_and(|body| body.iter().all(|byte| *byte == 0));
+                    entry.body.as_ref().is_some_and(|body| body.iter().all(|byte| *byte == 0));
                 let record = format::decode_entry(key, &entry, !may_be_placeholder);
                 let (Some(name), Ok(record)) = (name_of(key), record) else {
                     tracing::error!(key = format::readable(key), "newly stored data cannot be read back");

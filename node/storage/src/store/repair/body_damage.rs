@@ -8,6 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_core::ids::{ObjectName, Partition};
 use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::placement::Layout;
+use holdfast_core::term::ConfigVersion;
 use node_env::Disk;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -33,13 +35,20 @@ pub(in crate::store) struct BodyDamage {
 
 #[derive(Default)]
 struct State {
-    keys: BTreeMap<Vec<u8>, (Location, Partition)>,
+    keys: BTreeMap<Vec<u8>, CorruptBody>,
     /// Segments that have a marker file.
     suspects: BTreeSet<u64>,
     /// Those that may have corrupt bodies beyond `keys`. `unverified ⊆ suspects`.
     unverified: BTreeSet<u64>,
     /// Those from which a key was dropped since their verification began.
     overflowed: BTreeSet<u64>,
+}
+
+struct CorruptBody {
+    location: Location,
+    partition: Partition,
+    /// The config in which the last attempt at a repair found that no voter can supply it.
+    unrecoverable_in: Option<ConfigVersion>,
 }
 
 impl BodyDamage {
@@ -51,9 +60,14 @@ impl BodyDamage {
     pub(in crate::store) fn add(&self, key: &[u8], location: Location) -> bool {
         let is_news = {
             let mut state = self.state.lock();
-            let known = (location, Partition::of_name(key));
-            if state.keys.len() < KEYS_MAX || state.keys.contains_key(key) {
-                state.keys.insert(key.to_vec(), known) != Some(known)
+            let known = state.keys.get(key).map(|known| known.location);
+            if known == Some(location) {
+                false
+            } else if state.keys.len() < KEYS_MAX || known.is_some() {
+                let body =
+                    CorruptBody { location, partition: Partition::of_name(key), unrecoverable_in: None };
+                state.keys.insert(key.to_vec(), body);
+                true
             } else {
                 state.overflowed.insert(location.segment());
                 state.unverified.insert(location.segment());
@@ -103,7 +117,7 @@ impl BodyDamage {
         let cleared: Vec<u64> = {
             let State { keys, suspects, unverified, overflowed } = &mut *self.state.lock();
             unverified.retain(|segment| !segments.contains(segment) || overflowed.contains(segment));
-            let corrupt: BTreeSet<u64> = keys.values().map(|(location, _)| location.segment()).collect();
+            let corrupt: BTreeSet<u64> = keys.values().map(|body| body.location.segment()).collect();
             suspects
                 .extract_if(.., |segment| !unverified.contains(segment) && !corrupt.contains(segment))
                 .collect()
@@ -115,12 +129,12 @@ impl BodyDamage {
     }
 
     fn location_of(&self, key: &[u8]) -> Option<Location> {
-        self.state.lock().keys.get(key).map(|(location, _)| *location)
+        self.state.lock().keys.get(key).map(|body| body.location)
     }
 
     fn remove(&self, key: &[u8], location: Location) {
         let mut state = self.state.lock();
-        if state.keys.get(key).is_some_and(|(known, _)| *known == location) {
+        if state.keys.get(key).is_some_and(|known| known.location == location) {
             state.keys.remove(key);
             self.changed.send_replace(());
         }
@@ -140,17 +154,33 @@ impl Store {
 
     /// Their partitions; all partitions until a suspect segment has been verified.
     pub fn partitions_with_corrupt_bodies(&self) -> PartitionSet {
+        self.partitions_with(|_| true)
+    }
+
+    /// The same without the bodies that are unrecoverable in this layout.
+    pub fn partitions_with_repairable_bodies(&self, layout: &Layout) -> PartitionSet {
+        self.partitions_with(|body| body.unrecoverable_in != Some(layout.partition(body.partition).config))
+    }
+
+    fn partitions_with(&self, counts: impl Fn(&CorruptBody) -> bool) -> PartitionSet {
         let state = self.shared.bodies.damage.state.lock();
         if state.unverified.is_empty() {
-            state.keys.values().map(|(_, partition)| *partition).collect()
+            state.keys.values().filter(|body| counts(body)).map(|body| body.partition).collect()
         } else {
             Partition::all().collect()
         }
     }
 
-    /// Whether a suspect segment may have corrupt bodies that are not known yet.
-    pub fn has_unverified_bodies(&self) -> bool {
-        !self.shared.bodies.damage.state.lock().unverified.is_empty()
+    /// Notes how the repair of a corrupt body has failed. `None`: a voter may still supply it.
+    pub fn set_unrecoverable(&self, name: &ObjectName, config: Option<ConfigVersion>) {
+        let mut state = self.shared.bodies.damage.state.lock();
+        state.keys.entry(storage_key(name)).and_modify(|body| body.unrecoverable_in = config);
+    }
+
+    /// Whether no voter of this config can supply the object's corrupt body.
+    pub fn is_unrecoverable(&self, name: &ObjectName, config: ConfigVersion) -> bool {
+        let state = self.shared.bodies.damage.state.lock();
+        state.keys.get(&storage_key(name)).is_some_and(|body| body.unrecoverable_in == Some(config))
     }
 
     /// Signals changes of the corrupt bodies and the suspect segments.
