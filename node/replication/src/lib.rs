@@ -120,7 +120,7 @@ impl Replication {
         let router = Arc::new(Router {
             cluster: cluster(),
             store: store(),
-            reviser: Reviser::new(blobs.replicator.clone(), backlog.clone()),
+            reviser: Reviser::new(&blobs, backlog.clone()),
             proposer: proposer.clone(),
             copies: copies.clone(),
             audit: audit(),

@@ -14,7 +14,7 @@ use holdfast_core::versions::{
     Change, Changed, Clock, Entry, Lock, Needs, Prepared, RANGES_MAX, Refusal, RetentionMode, Save,
     VersionId, Versioning,
 };
-use node_blobs::BlobReplicator;
+use node_blobs::{BlobRepair, BlobReplicator, Blobs};
 use node_storage::LargeBody;
 use node_storage::store::StoreError;
 use tokio::time::{Instant, sleep};
@@ -33,10 +33,13 @@ const CURRENT_IS_CORRUPT: Error = Error::new(
     "this bucket keeps replaced objects, and this one is corrupt on every replica: first remove it with `holdfast \
      versions purge`",
 );
+const BODY_IS_CORRUPT: Error =
+    Error::new(Code::Integrity, "this object is corrupt on every replica: overwrite, delete or purge it");
 
 /// Carries out changes of the keys that this node leads.
 pub(crate) struct Reviser {
     replicator: Arc<BlobReplicator>,
+    repair: Arc<BlobRepair>,
     turns: Turns,
     backlog: Arc<Backlog>,
 }
@@ -54,8 +57,13 @@ struct Steps<'a> {
 }
 
 impl Reviser {
-    pub(crate) fn new(replicator: Arc<BlobReplicator>, backlog: Arc<Backlog>) -> Self {
-        Self { replicator, turns: Turns::default(), backlog }
+    pub(crate) fn new(blobs: &Blobs, backlog: Arc<Backlog>) -> Self {
+        Self {
+            replicator: blobs.replicator.clone(),
+            repair: blobs.repair.clone(),
+            turns: Turns::default(),
+            backlog,
+        }
     }
 
     /// A delete of nothing errors with `NotFound`, and an outdated change with `ConditionFailed`.
@@ -75,6 +83,10 @@ impl Reviser {
         let keeps_nothing = matches!(change, Change::Write { keep, .. } | Change::Delete(keep) if keep.versioning == Versioning::Off);
         let mut turn = if keeps_nothing { None } else { Some(Box::pin(take_turn()).await?) };
         let attempt = if *retry || astray { Attempt::Again } else { Attempt::Only };
+        // An earlier attempt may have taken effect, so only a first one can be refused here.
+        if attempt == Attempt::Only && self.needs_unrecoverable_body(router, name, change) {
+            return Err(BODY_IS_CORRUPT);
+        }
         let mut steps = Steps {
             router,
             replicator: &self.replicator,
@@ -142,6 +154,19 @@ impl Reviser {
             sometimes!("a change of versions has taken its steps, and is not decided yet");
         }
         Err(Error::new(Code::Unavailable, "the key kept changing while its versions were prepared"))
+    }
+
+    /// Whether the change would make a version of bytes that no replica can read, or must write a record with such a body again.
+    fn needs_unrecoverable_body(&self, router: &Router, name: &ObjectName, change: &Change) -> bool {
+        match change {
+            Change::Write { object, .. } => {
+                object.body().upload().is_some_and(|upload| self.repair.damage.is_unrecoverable(upload))
+            }
+            Change::Edit(..) => router.cluster.view().is_some_and(|view| {
+                router.store.is_unrecoverable(name, view.quorum(name.partition()).config())
+            }),
+            _ => false,
+        }
     }
 }
 
