@@ -78,9 +78,8 @@ pub struct Lost {
 
 /// The corrupt objects that the running nodes report.
 struct Corrupt {
-    /// The highest count of one node.
-    objects_min: u64,
-    /// Each node names only its first ones.
+    /// Some node has more than it names.
+    is_truncated: bool,
     names: BTreeSet<String>,
 }
 
@@ -140,7 +139,7 @@ impl Lost {
         let lost = crate::machines::named(&status, &self.nodes)?;
         let details = status.nodes.iter().filter_map(|node| node.details.as_ref());
         let corrupt = Corrupt {
-            objects_min: details.clone().map(|it| it.corrupt_objects).max().unwrap_or(0),
+            is_truncated: details.clone().any(|it| it.corrupt_objects > it.corrupt_names.len() as u64),
             names: details.flat_map(|it| it.corrupt_names.iter().cloned()).collect(),
         };
         let change = LayoutChange { lost, dry_run: !self.accept_loss, ..LayoutChange::default() };
@@ -150,15 +149,14 @@ impl Lost {
         }
         let mut json = plan_json(&plan);
         json["corrupt_objects"] = json!(corrupt.names);
+        json["corrupt_objects_truncated"] = corrupt.is_truncated.into();
         print_json(&json)
     }
 
     fn text(&self, plan: &LayoutPlan, corrupt: &Corrupt) -> String {
         let mut text = match (plan.outdated, plan.gone) {
-            (0, 0) if corrupt.objects_min > 0 => {
-                "the other nodes have a quorum of every partition\n".to_owned()
-            }
-            (0, 0) => "no data is lost: the other nodes have a quorum of every partition\n".to_owned(),
+            (0, 0) => "the other nodes have a quorum of every partition, and so the record of every write\n"
+                .to_owned(),
             (0, _) => String::new(),
             (outdated, _) => format!(
                 "{outdated} partitions have lost their quorum: recent writes and deletes may be missing\n"
@@ -171,10 +169,10 @@ impl Lost {
                 plan.gone
             );
         }
-        if corrupt.objects_min > 0 {
+        if !corrupt.names.is_empty() {
             // Quoted and escaped, since a key is a user's text.
             let names = Vec::from_iter(corrupt.names.iter().map(|name| format!("{name:?}")));
-            let more = if corrupt.objects_min > names.len() as u64 { " and more" } else { "" };
+            let more = if corrupt.is_truncated { " and more" } else { "" };
             text += &format!(
                 "these objects are corrupt on other nodes, and stay unreadable if the lost nodes had their last \
                  intact copies: {}{more}\n",
@@ -186,6 +184,8 @@ impl Lost {
              paused: `holdfast cluster status` shows progress. Never start the lost nodes with their \
              old disks again\n";
         } else {
+            text += "an object that turns out to be corrupt on all other nodes will stay unreadable: if a disk \
+                     still works, start it and use `holdfast cluster drain` instead\n";
             let nodes = self.nodes.join(" ");
             let program = crate::program_name();
             writeln!(
