@@ -76,7 +76,7 @@ test("corrupt objects are named, a new disk gets all others, and cluster lost en
   await until("the old node's registration has ended", async () => (await status()).nodes.every((node) => node.reachable || !node.registered));
   const preview = await first.cli.run("cluster", "lost", gone);
   assert.match(preview, /stay unreadable.*"b\/bad 00"/);
-  assert.doesNotMatch(preview, /no data is lost/);
+  assert.equal((await first.json("cluster", "lost", gone)).corrupt_objects_truncated, true);
   await first.cli.run("cluster", "lost", gone, "--accept-loss");
   await until("every move has ended", async () => (await status()).partitions.moving === 0);
   assert.match(await first.cli.run("cluster", "status"), named);

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::TryStreamExt as _;
 use holdfast::{Code, Condition, GetOptions, LayoutChange, PutOptions, Range};
-use holdfast_core::ids::{ObjectName, Partition};
+use holdfast_core::ids::{NodeId, ObjectName, Partition};
 use holdfast_core::placement::Layout;
 use sim::client::{BUCKET, SimClient};
 use sim::{World, WorldOptions, scenario};
@@ -144,7 +145,7 @@ scenario!(a_corrupt_old_version_is_still_known_after_a_restart, options(), |worl
     assert!(is_named(world));
 });
 
-/// A large object whose first chunk is corrupt on n0 and n1, and a small one that is too. Only n2 has good copies, and is down.
+/// A large object whose first and last chunks are corrupt on n0 and n1, and a small one that is too. Only n2 has good copies, and is down.
 struct LastCopy {
     large: String,
     small: String,
@@ -156,6 +157,22 @@ const SMALL_BODY: [u8; 3_000] = [0x5a; 3_000];
 impl LastCopy {
     fn arrange(world: &mut World) -> Self {
         world.wait_whole();
+        let objects = Self::put(world);
+        world.wait_whole();
+        corrupt_on(world, &["n0", "n1"]);
+        world.kill("n2");
+        let added = world.add_node(&LastCopy::options());
+        assert_eq!(added, "n3");
+        let is_copied = |layout: &Layout| {
+            layout.moves() == 2 && objects.partitions.iter().all(|at| layout.partition(*at).next.is_some())
+        };
+        wait_for(world, "only the two partitions still move", is_copied);
+        world.run_for(Duration::from_secs(30));
+        assert!(is_copied(&world.layout().unwrap()), "a move has ended while n2 may return");
+        objects
+    }
+
+    fn put(world: &mut World) -> Self {
         let partitions = Vec::from_iter(Partition::all().take(2));
         let large = key_in(BUCKET, partitions[0]);
         let small = key_in(BUCKET, partitions[1]);
@@ -164,24 +181,6 @@ impl LastCopy {
                 client.raw().put(BUCKET, &key, body, PutOptions::default()).await.unwrap();
             });
         }
-        world.wait_whole();
-        for node in ["n0", "n1"] {
-            world.ask_to_stop(node);
-            world.run_for(Duration::from_secs(10));
-            flip_all(world, node);
-            corrupt_small_body(world, node);
-            world.restart(node);
-            world.run_for(Duration::from_secs(3));
-        }
-        world.kill("n2");
-        let added = world.add_node(&LastCopy::options());
-        assert_eq!(added, "n3");
-        let is_copied = |layout: &Layout| {
-            layout.moves() == 2 && partitions.iter().all(|at| layout.partition(*at).next.is_some())
-        };
-        wait_for(world, "only the two partitions still move", is_copied);
-        world.run_for(Duration::from_secs(30));
-        assert!(is_copied(&world.layout().unwrap()), "a move has ended while n2 may return");
         Self { large, small, partitions }
     }
 
@@ -195,6 +194,43 @@ impl LastCopy {
     fn wait_for_moves(&self, world: &mut World) {
         wait_for(world, "the moves end", |layout| self.partitions.iter().all(|at| !layout.is_to_move(*at)));
     }
+}
+
+fn corrupt_on(world: &mut World, nodes: &[&str]) {
+    for node in nodes {
+        world.ask_to_stop(node);
+        world.run_for(Duration::from_secs(10));
+        flip_all(world, node);
+        flip_last_chunks(world, node);
+        corrupt_small_body(world, node);
+        world.restart(node);
+        world.run_for(Duration::from_secs(3));
+    }
+}
+
+fn ids_of(world: &World, nodes: &[&str]) -> Vec<NodeId> {
+    let ids = Vec::from_iter(world.layout().unwrap().nodes.keys().copied());
+    ids.into_iter().filter(|id| nodes.contains(&&*world.node_of(*id).unwrap())).collect()
+}
+
+fn flip_last_chunks(world: &World, node: &str) {
+    let disk = world.disk(node);
+    for file in disk.upload_files().into_values() {
+        disk.edit(&file, |bytes| bytes[3 << 20] ^= 1);
+    }
+}
+
+fn declare_lost(world: &mut World, lost: Vec<NodeId>) {
+    world.call("c0", async move |client| {
+        client.raw().change_layout(&LayoutChange { lost, ..LayoutChange::default() }).await.unwrap();
+    });
+}
+
+fn count_listed(world: &mut World, node: &'static str) -> usize {
+    let list = async move |client: SimClient| {
+        client.only(node).list(BUCKET, Default::default()).unwrap().next_page().await.unwrap()
+    };
+    world.call("c0", list).map_or(0, |page| page.objects.len())
 }
 
 fn corrupt_small_body(world: &World, node: &str) {
@@ -236,9 +272,7 @@ scenario!(a_partition_survives_another_loss_once_the_last_good_copy_is_lost, Las
     let layout = world.layout().unwrap();
     let place = layout.partition(objects.partitions[0]);
     let lost = Vec::from_iter(place.replicas.iter().copied().filter(|node| !place.goal().contains(node)));
-    world.call("c0", async move |client| {
-        client.raw().change_layout(&LayoutChange { lost, ..LayoutChange::default() }).await.unwrap();
-    });
+    declare_lost(world, lost);
     objects.wait_for_moves(world);
     for key in [&objects.large, &objects.small] {
         assert_eq!(get(world, key, None), Err(Code::Integrity), "{key}");
@@ -254,13 +288,10 @@ scenario!(a_partition_survives_another_loss_once_the_last_good_copy_is_lost, Las
     for file in disk.upload_files().into_values() {
         disk.edit(&file, |bytes| bytes[2 << 20] ^= 1);
     }
-    let rest = get(world, &objects.large, Some(Range::From(1 << 20)));
-    assert_eq!(rest, Ok(vec![7; 3 * LARGE_BYTES - (1 << 20)]));
+    let rest = get(world, &objects.large, Some(Range::FromTo(1 << 20, (3 << 20) - 1)));
+    assert_eq!(rest, Ok(vec![7; 2 << 20]));
     assert!(get(world, &objects.small, None).is_err(), "a placeholder was served");
-    let list = async |client: SimClient| {
-        client.only("n3").list(BUCKET, Default::default()).unwrap().next_page().await.unwrap()
-    };
-    assert_eq!(world.call("c0", list).map(|page| page.objects.len()), Some(2));
+    assert_eq!(count_listed(world, "n3"), 2);
 
     world.restart("n0");
     for key in [objects.large, objects.small] {
@@ -270,4 +301,69 @@ scenario!(a_partition_survives_another_loss_once_the_last_good_copy_is_lost, Las
     }
     world.run_for(Duration::from_secs(30));
     assert_eq!(unhealthy_partitions(world), 0);
+});
+
+// Only n0 and n2 have the writes. Nobody can tell that they were acknowledged, so they must be completed without their bodies.
+scenario!(a_write_that_one_survivor_has_is_completed_without_its_body, LastCopy::options(), |world| {
+    world.wait_whole();
+    let lost = ids_of(world, &["n2"]);
+    world.kill("n1");
+    let objects = LastCopy::put(world);
+    world.run_for(Duration::from_secs(1));
+    world.kill("n2");
+    corrupt_on(world, &["n0"]);
+    world.restart("n1");
+    world.add_node(&LastCopy::options());
+    world.run_for(Duration::from_secs(30));
+    declare_lost(world, lost);
+    objects.wait_for_moves(world);
+    for key in [&objects.large, &objects.small] {
+        assert_eq!(get(world, key, None), Err(Code::Integrity), "{key}");
+    }
+    assert_eq!(unhealthy_partitions(world), 2);
+    world.kill("n0");
+    assert_eq!(count_listed(world, "n3"), 2);
+});
+
+scenario!(a_sole_survivor_is_relieved_of_a_partition_with_a_corrupt_object, LastCopy::options(), |world| {
+    world.wait_whole();
+    let lost = ids_of(world, &["n1", "n2"]);
+    let objects = LastCopy::put(world);
+    world.wait_whole();
+    world.kill("n1");
+    world.kill("n2");
+    corrupt_on(world, &["n0"]);
+    for _ in 0..2 {
+        world.add_node(&LastCopy::options());
+    }
+    world.run_for(Duration::from_secs(30));
+    declare_lost(world, lost);
+    wait_for(world, "every partition has three replicas", |layout| {
+        layout.partitions.iter().all(|place| place.replicas.len() == 3)
+    });
+    objects.wait_for_moves(world);
+    world.kill("n0");
+    assert_eq!(count_listed(world, "n3"), 2);
+});
+
+scenario!(a_version_that_is_corrupt_everywhere_is_not_restored, options(), |world| {
+    const VERSIONED: &str = "versioned";
+    world.wait_whole();
+    let id = world.call("c0", async |client| {
+        let client = client.raw();
+        client.configure_bucket(VERSIONED, "versioning = true").await.unwrap();
+        client.put(VERSIONED, "key", vec![7; LARGE_BYTES], PutOptions::default()).await.unwrap();
+        client.versions(VERSIONED, "key").try_next().await.unwrap().unwrap().version_id
+    });
+    world.run_for(Duration::from_secs(1));
+    world.nodes().iter().for_each(|node| flip_all(world, node));
+    world.call("c0", async |client| {
+        assert!(client.raw().get(VERSIONED, "key", GetOptions::default()).await.is_err());
+        client.raw().put(VERSIONED, "key", "newer", PutOptions::default()).await.unwrap();
+    });
+    world.run_for(Duration::from_secs(15));
+    let restored = world.call("c0", async move |client| {
+        client.raw().restore_version(VERSIONED, "key", &id, Default::default()).await
+    });
+    assert_eq!(restored.map(drop).map_err(|error| error.code().clone()), Err(Code::Integrity));
 });
