@@ -36,13 +36,47 @@ const VERSIONED: [&str; 13] = [
 ];
 
 /// These name another call, whatever their value.
-const SUBRESOURCES: &str = "accelerate acl analytics attributes cors delete encryption intelligent-tiering inventory legal-hold \
-    lifecycle location logging metrics notification object-lock ownershipControls partNumber policy policyStatus publicAccessBlock \
-    renameObject replication requestPayment restore retention select tagging torrent uploadId uploads versionId versioning versions website";
+const SUBRESOURCES: [&str; 35] = [
+    "accelerate",
+    "acl",
+    "analytics",
+    "attributes",
+    "cors",
+    "delete",
+    "encryption",
+    "intelligent-tiering",
+    "inventory",
+    "legal-hold",
+    "lifecycle",
+    "location",
+    "logging",
+    "metrics",
+    "notification",
+    "object-lock",
+    "ownershipControls",
+    "partNumber",
+    "policy",
+    "policyStatus",
+    "publicAccessBlock",
+    "renameObject",
+    "replication",
+    "requestPayment",
+    "restore",
+    "retention",
+    "select",
+    "tagging",
+    "torrent",
+    "uploadId",
+    "uploads",
+    "versionId",
+    "versioning",
+    "versions",
+    "website",
+];
 
 /// Whether a query parameter selects an S3 subresource.
 pub fn is_subresource(name: &str) -> bool {
-    SUBRESOURCES.split(' ').any(|known| known.eq_ignore_ascii_case(name))
+    SUBRESOURCES.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
 pub(crate) fn check_transport(headers: &HeaderMap) -> S3Result {
