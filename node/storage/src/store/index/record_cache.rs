@@ -13,6 +13,8 @@ use holdfast_core::term::Ballot;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 
+use crate::store::BODY_INSIDE_BYTES_MAX;
+
 /// Memory for decoded records. Small beside a server's, and enough for some ten thousand small objects.
 const CACHE_BYTES: Limit = Limit::new("record cache bytes", 16 << 20, 64 << 10);
 /// Larger records are not kept: copying them out of redb costs little beside sending them.
@@ -73,8 +75,9 @@ impl RecordCache {
         let mut record = record.clone();
         if let State::Object(object) = &mut record.state
             && let Body::Inline(body) = object.body()
+            && body.len() <= BODY_INSIDE_BYTES_MAX
         {
-            // The body may share a larger piece of memory, which must not live as long as the cache.
+            // Such a body shares the memory of its head, which must not live as long as the cache. A longer one has its own.
             object.set_body(Body::Inline(&Bytes::copy_from_slice(body)));
         }
         self.cache.insert(Bytes::copy_from_slice(key), Arc::new((ballot, record)));
