@@ -274,6 +274,7 @@ impl BlobRepair {
 
     /// Whether it is news.
     fn note_damage(&self, body: &LargeBody, index: u64, error: &UploadError) -> bool {
+        self.blobs.files.forget_part_hashes(body.upload);
         let is_news = self.damage.add(body, index);
         if is_news {
             sometimes!("a replica finds its own bytes of a large object damaged");

@@ -33,6 +33,11 @@ impl Part {
 }
 
 impl Uploads {
+    /// Makes a join read and verify this part, which was found to be corrupt.
+    pub fn forget_part_hashes(&self, part: UploadId) {
+        self.part_hashes.lock().remove(part);
+    }
+
     /// Remembers a part's [encoded hashes](holdfast_core::part_hashes::PartHashes::encode) until its file is removed.
     pub fn keep_part_hashes(&self, part: UploadId, encoded: &[u8]) {
         self.part_hashes.lock().insert(part, encoded);

@@ -99,7 +99,7 @@ impl Uploads {
         Ok(leaves.hashes)
     }
 
-    /// Hashes one of the known chunks again, in case the node that sent the hashes computes wrong ones.
+    /// Hashes one of the known chunks again, in case the node that sent the hashes computes wrong ones. A truncated part fails too.
     async fn is_sample_right(
         &self,
         links: Links,
@@ -110,8 +110,14 @@ impl Uploads {
         let Some(Sample { part, span, index, hash }) = Sample::among(parts, known, self.steps()) else {
             return Ok(true);
         };
+        let sizes = Vec::from_iter(parts.iter().map(|(id, part)| (*id, part.size())));
         let disk = self.places.disk.clone();
         self.perform(move || {
+            for (part, size) in sizes {
+                if disk.open(&links.place.link(part, links.id), false)?.len()? < size {
+                    return Ok(false);
+                }
+            }
             let start = span.start_of(index);
             let bytes = links.read(&*disk, part, start..start + CHUNK_BYTES)?;
             Ok(ChunkHasher::new(index).update(&bytes).finish(false) == hash)

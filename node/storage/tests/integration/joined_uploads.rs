@@ -180,6 +180,32 @@ async fn a_join_reads_the_parts_whose_hashes_are_misplaced_or_wrong() {
 }
 
 #[tokio::test]
+async fn a_hashed_part_is_not_joined_if_it_is_truncated_or_known_to_be_corrupt() {
+    let bytes = vec![7; 8 * MIB];
+    for is_truncated in [true, false] {
+        let disk = new_disk(1);
+        let uploads = start(&disk);
+        let part = body_of(UploadId(100), &bytes);
+        let mut hasher = PartHasher::new(Span::new(0, part.size).unwrap());
+        for (index, chunk) in (0..).zip(bytes.chunks(MIB)) {
+            uploads.write(part.upload, index, Bytes::copy_from_slice(chunk), None).await.unwrap();
+            hasher.update(chunk);
+        }
+        uploads.seal(&part).await.unwrap();
+        uploads.keep_part_hashes(part.upload, &hasher.finish().unwrap().encode(&part.hash));
+        let file = &disk.files()[0];
+        if is_truncated {
+            disk.edit(file, |bytes| bytes.truncate(8 * MIB - 1));
+        } else {
+            disk.edit(file, |bytes| bytes[7 * MIB] ^= 1);
+            uploads.forget_part_hashes(part.upload);
+        }
+        let joined = uploads.join(&part.name.clone(), ID, vec![Part::Sealed(part)]).await;
+        assert!(matches!(joined, Err(UploadError::Damaged(_))), "{joined:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_corrupt_part_is_not_joined() {
     let scene = Scene::new().await;
     let before = scene.disk.files();
