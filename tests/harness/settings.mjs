@@ -6,7 +6,10 @@ import { fileURLToPath } from "node:url";
 /** Absolute path of the `node` executable under test. */
 export let binary = resolve(process.env.HOLDFAST_NODE_BIN || fileURLToPath(new URL("../../target/debug/node", import.meta.url)));
 
-/** Replaces `binary` for every module that imports it. A benchmark calls this before it starts a node. */
+/**
+ * Replaces `binary` for every module that imports it. A benchmark calls this before it starts a node.
+ * @param {string} path
+ */
 export function selectBinary(path) {
   binary = resolve(path);
 }
