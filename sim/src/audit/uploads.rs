@@ -152,8 +152,15 @@ async fn put_parts(turn: &mut Turn<'_>, id: UploadId, head: &Shown) -> Result<BT
         );
         let real = ask!(turn, Step, [body], |s| {
             let upload = s.api.multipart().open(&s.context, &name.real(), id).await?;
-            let part = node::objects::NewPart { number, size: Some(size as u64), body: body_of(body) };
-            s.api.multipart().put_new_part(&s.context, &upload, part, &Trailer::default).await.map(drop)
+            let uploads = s.api.multipart();
+            let body = body_of(body);
+            // Part 9 announces no length.
+            if number == 9 {
+                uploads.put_part(&s.context, &upload, number, body, &Trailer::default).await.map(drop)
+            } else {
+                let part = node::objects::NewPart { number, size: Some(size as u64), body };
+                uploads.put_new_part(&s.context, &upload, part, &Trailer::default).await.map(drop)
+            }
         });
         parts.extend(admitted.is_ok().then_some((number, body)));
         turn.expect((number, size), admitted.map(drop).map_err(|_| Refusal::Any), real)?;
