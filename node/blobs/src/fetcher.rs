@@ -21,7 +21,7 @@ use node_cluster::{Cluster, ClusterView};
 use node_storage::{LargeBody, Proved};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::{Asked, RETRY_PAUSE};
 
@@ -155,6 +155,17 @@ impl ChunkFetcher {
     fn on_wrong_chunk(&self, from: NodeId, body: &LargeBody, index: u64) {
         self.wrong_chunks.inc();
         tracing::warn!(%from, name = %body.name, chunk = index, "a received chunk does not match the object's hash");
+    }
+
+    /// One peer's chunk, not verified yet. Errors with the peer's code, if it gives one in time.
+    pub(crate) async fn chunk_of_peer(
+        &self,
+        node: NodeId,
+        body: &LargeBody,
+        index: u64,
+    ) -> Result<Proved, Option<Code>> {
+        let ask = |node, ask| self.ask_peer(node, ask);
+        timeout(FETCH_TIME, self.chunk_of(&ask, node, body, index)).await.unwrap_or(Err(None))
     }
 
     /// What a replica has of a chunk. Errors with the code that it gives, if it gives one.

@@ -59,6 +59,28 @@ impl KeptBodies {
         Ok(None)
     }
 
+    /// Whether the key's record keeps a version whose side register has not arrived, or is deleted already.
+    pub(crate) async fn lacks_version(&self, owner: &ObjectName) -> Result<bool, StoreError> {
+        let held = self.store.read_aside(owner, false).await?;
+        let Some(versions) = held.and_then(|(_, record)| record.versions) else { return Ok(false) };
+        let numbers = Vec::from_iter(versions.kept.iter().rev());
+        for page in numbers.chunks(PAGE_ROWS.get()) {
+            let sides = Vec::from_iter(page.iter().map(|number| owner.side(*number)));
+            let lacks_any = move |store: &Store| -> Result<bool, StoreError> {
+                for side in &sides {
+                    if store.read(side, false)?.is_none_or(|(_, copy)| copy.object().is_none()) {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            };
+            if self.store.ask_aside(lacks_any).await?? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn remember(&self, owner: &ObjectName, bodies: &[(u64, LargeBody)]) {
         let mut hints = self.hints.lock();
         // One key that is rewritten for months would otherwise keep all its removed versions here.

@@ -2,10 +2,12 @@
 //!
 //! Each module uses only those after it: `replicator` asks a quorum, `server` answers
 //! as one replica, `repair` replaces damaged chunks, `salvage` copies bodies without their unrecoverable chunks,
-//! `sealer` makes uploads durable, `fetcher` reads from peers, `sharder` moves named files out of the way, `finder` finds unnamed ones, and `local` knows which files are still needed.
+//! `displaced` keeps small bodies for a lagging replica, `sealer` makes uploads durable, `fetcher` reads from peers,
+//! `sharder` moves named files out of the way, `finder` finds unnamed ones, and `local` knows which files are still needed.
 
 mod aborted;
 mod asking;
+mod displaced;
 mod fetcher;
 mod finder;
 mod joiner;
@@ -41,6 +43,7 @@ use crate::sealer::Sealer;
 use crate::server::{Asker, BlobServer};
 use crate::sharder::Sharder;
 
+pub use displaced::DisplacedBodies;
 pub use fetcher::NotFetched;
 pub use local::LocalBlobs;
 pub use repair::{BlobRepair, Damage};
@@ -68,6 +71,8 @@ pub struct Blobs {
     pub local: Arc<LocalBlobs>,
     /// Checks and repairs them.
     pub repair: Arc<BlobRepair>,
+    /// Small bodies that wait for their next register.
+    pub displaced: Arc<DisplacedBodies>,
     /// Chunks that arrived with a wrong hash.
     pub wrong_chunks: Counter,
     server: Arc<BlobServer>,
@@ -122,8 +127,9 @@ impl Blobs {
         ));
         let server = BlobServer::new(store(), blobs.clone(), sealer.clone(), fetcher.clone(), repair.clone());
         let server = Arc::new(server);
+        let displaced = Arc::new(DisplacedBodies { blobs: blobs.clone(), fetcher: fetcher.clone() });
         let replicator = Arc::new(BlobReplicator::new(cluster(), server.clone(), fetcher));
-        Ok(Self { replicator, local: blobs, repair, wrong_chunks, server, sealer })
+        Ok(Self { replicator, local: blobs, repair, displaced, wrong_chunks, server, sealer })
     }
 
     /// Starts the removal of unneeded files, and repair.

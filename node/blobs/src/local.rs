@@ -350,6 +350,15 @@ impl LocalBlobs {
             self.queue_for_shards(vec![id]);
             return false;
         }
+        // A record that names it may be on its way, and the other replicas' copies may be corrupt.
+        if let Some(footer) = &footer
+            && self.kept.lacks_version(&footer.owner).await != Ok(false)
+            && self.unnamed.lock().postpone(id)
+        {
+            sometimes!("a lagging replica keeps a replaced file until it has all versions of its key");
+            return false;
+        }
+        self.unnamed.lock().forget_postponement(id);
         let removed = self.files.remove(id).await.map_err(|error| self.remove_later(id, error));
         sometimes!(removed.is_ok(), "the bytes of an upload that no record names are removed");
         removed.is_ok()

@@ -24,6 +24,8 @@ pub(crate) struct Unnamed {
     files: BTreeMap<UploadId, File>,
     /// Until when each file that has ever ended may stay uncounted. Reviving it and ending it again does not move that.
     latest: BTreeMap<UploadId, Instant>,
+    /// Since when each file has been waiting for a version of its key.
+    postponed: BTreeMap<UploadId, Instant>,
     /// How long an unfinished upload stays without a use.
     expiry: Duration,
 }
@@ -52,7 +54,7 @@ enum State {
 
 impl Unnamed {
     pub(crate) fn new(expiry: Duration) -> Self {
-        Self { files: BTreeMap::new(), latest: BTreeMap::new(), expiry }
+        Self { files: BTreeMap::new(), latest: BTreeMap::new(), postponed: BTreeMap::new(), expiry }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -122,6 +124,19 @@ impl Unnamed {
         self.files.insert(id, File { goes_at: now + time, used_at: now, state });
     }
 
+    /// Keeps a file that was due, for longer each time. Returns `false` after an expiry, because a lost version never arrives.
+    pub(crate) fn postpone(&mut self, id: UploadId) -> bool {
+        let waited = self.postponed.entry(id).or_insert_with(Instant::now).elapsed();
+        let Some(left) = self.expiry.checked_sub(waited).filter(|left| !left.is_zero()) else { return false };
+        let pause = waited.clamp(self.readers_for(), READERS_FACTOR_MAX * self.readers_for());
+        self.end_after(id, pause.min(left));
+        true
+    }
+
+    pub(crate) fn forget_postponement(&mut self, id: UploadId) {
+        self.postponed.remove(&id);
+    }
+
     /// If it is to go, then within `time`.
     pub(crate) fn hurry(&mut self, id: UploadId, time: Duration) {
         if let Some(file) = self.files.get_mut(&id) {
@@ -152,6 +167,7 @@ impl Unnamed {
     /// A record names it, or its file is gone.
     pub(crate) fn remove(&mut self, id: UploadId) {
         self.files.remove(&id);
+        self.postponed.remove(&id);
     }
 
     /// Removes it if it is still to go now.
@@ -168,6 +184,7 @@ impl Unnamed {
     pub(crate) fn due(&mut self) -> Vec<UploadId> {
         let now = Instant::now();
         self.latest.retain(|_, latest| now <= *latest + self.expiry);
+        self.postponed.retain(|_, since| now <= *since + 2 * self.expiry);
         self.files.iter().filter(|(_, file)| now >= file.goes_at).map(|(id, _)| *id).collect()
     }
 
@@ -292,6 +309,21 @@ mod tests {
             unnamed.remove(ID);
         }
         assert_eq!(began.elapsed(), Duration::from_secs(600));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_file_waits_for_a_version_for_one_expiry_at_most() {
+        let mut unnamed = Unnamed::new(DAY);
+        let began = Instant::now();
+        let mut looks = 0;
+        while unnamed.postpone(ID) {
+            looks += 1;
+            while !unnamed.take_due(ID) {
+                sleep(Duration::from_secs(30)).await;
+            }
+        }
+        assert_eq!(began.elapsed(), DAY);
+        assert!(looks < 150, "{looks}");
     }
 
     #[tokio::test]

@@ -10,12 +10,13 @@ use futures_util::{StreamExt as _, stream};
 use holdfast_core::background::Amount;
 use holdfast_core::error::Code;
 use holdfast_core::hash_tree::Hash;
-use holdfast_core::ids::ObjectName;
+use holdfast_core::ids::{NodeId, ObjectName};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
+use holdfast_core::versions::counterpart;
 use node_cluster::{Cluster, Purpose};
 use node_env::Workers;
-use node_replication::{CopyPacer, NotFetched};
+use node_replication::{CopyPacer, DisplacedBodies, NotFetched};
 use node_storage::store::{Store, StoreError};
 use tokio::time::sleep;
 
@@ -29,6 +30,7 @@ const REPAIRS_MAX: usize = 8;
 pub(crate) struct BodyRepair {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) store: Store,
+    pub(crate) displaced: Arc<DisplacedBodies>,
     pub(crate) pacer: Arc<CopyPacer>,
 }
 
@@ -60,26 +62,17 @@ impl BodyRepair {
         }
     }
 
-    /// The body with this hash, from any voter that has it under this key. This replica may have it at an older ballot.
-    pub(crate) async fn fetch(&self, name: &ObjectName, hash: &Hash) -> Result<Bytes, NotFetched> {
+    /// The body of `head`, from any voter. This replica too may have it, at an older ballot.
+    pub(crate) async fn fetch(&self, name: &ObjectName, head: &Record) -> Result<Bytes, NotFetched> {
         let view = self.cluster.view().ok_or(NotFetched::ForNow)?;
         let quorum = view.quorum(name.partition());
-        let body_of =
-            |record: Record| record.object().filter(|object| object.hash == *hash)?.body().inline().cloned();
         let mut lacking = BTreeSet::new();
         let mut is_any_corrupt = false;
         for &node in quorum.voters() {
-            let held = if node == self.cluster.me {
-                self.store.read_aside(name, true).await.map_err(|error| match error {
-                    StoreError::Integrity(_) => Code::Integrity,
-                    _ => Code::Unavailable,
-                })
-            } else if self.cluster.peers.links.is_healthy(node) {
-                read_from(&self.cluster, node, name, true).await
-            } else {
+            if node != self.cluster.me && !self.cluster.peers.links.is_healthy(node) {
                 continue;
-            };
-            match held.map(|held| held.and_then(|(_, record)| body_of(record))) {
+            }
+            match self.body_on(node, name, head).await {
                 Ok(Some(body)) => return Ok(body),
                 Ok(None) => {}
                 Err(Code::Integrity) => is_any_corrupt = true,
@@ -92,11 +85,42 @@ impl BodyRepair {
         Err(if is_unrecoverable { NotFetched::Unrecoverable(quorum.config()) } else { NotFetched::ForNow })
     }
 
+    /// A lagging replica may hold a version in its previous register, or have set it aside. The places are read in the order in
+    /// which the body passes them, so that a move in between does not hide it.
+    async fn body_on(&self, node: NodeId, name: &ObjectName, head: &Record) -> Result<Option<Bytes>, Code> {
+        let Some(object) = head.object() else { return Ok(None) };
+        let is_version = name.bucket.is_shadow() || head.versions.is_some();
+        if is_version && let Some(other) = counterpart(name, head) {
+            match self.body_in(node, &other, &object.hash).await {
+                Ok(None) | Err(Code::Integrity) => {}
+                found => return found,
+            }
+            if let Some(body) = self.displaced.read_from(node, name, object).await? {
+                sometimes!("a body is repaired from a displaced copy");
+                return Ok(Some(body));
+            }
+        }
+        self.body_in(node, name, &object.hash).await
+    }
+
+    async fn body_in(&self, node: NodeId, register: &ObjectName, hash: &Hash) -> Result<Option<Bytes>, Code> {
+        let held = if node == self.cluster.me {
+            self.store.read_aside(register, true).await.map_err(|error| match error {
+                StoreError::Integrity(_) => Code::Integrity,
+                _ => Code::Unavailable,
+            })?
+        } else {
+            read_from(&self.cluster, node, register, true).await?
+        };
+        let object = held.as_ref().and_then(|(_, record)| record.object());
+        Ok(object.filter(|object| object.hash == *hash).and_then(|object| object.body().inline().cloned()))
+    }
+
     async fn repair(&self, name: &ObjectName) -> Result<(), NotFetched> {
         let Err(StoreError::Integrity(_)) = self.store.repair_body(name, None).await else { return Ok(()) };
         let own = self.store.read_aside(name, false).await.ok().flatten();
-        let hash = own.and_then(|(_, head)| Some(head.object()?.hash)).ok_or(NotFetched::ForNow)?;
-        let body = self.fetch(name, &hash).await?;
+        let (_, head) = own.ok_or(NotFetched::ForNow)?;
+        let body = self.fetch(name, &head).await?;
         self.pacer.pace_copy(Amount::record(body.len() as u64), Purpose::Repair).await;
         self.store.repair_body(name, Some(body)).await.map_err(|_| NotFetched::ForNow)?;
         sometimes!("a corrupt body is repaired from a replica");

@@ -113,7 +113,12 @@ impl Maintenance {
         let mut workers = Workers::on(&cluster().roster);
 
         let fencer = Arc::new(Fencer { cluster: cluster(), store: store() });
-        let bodies = Arc::new(BodyRepair { cluster: cluster(), store: store(), pacer: pacer.clone() });
+        let bodies = Arc::new(BodyRepair {
+            cluster: cluster(),
+            store: store(),
+            displaced: replication.displaced.clone(),
+            pacer: pacer.clone(),
+        });
         let corruption = Arc::new(Corruption { store: store(), large: blob_repair.clone() });
         let copier = Arc::new(RecordCopier {
             cluster: cluster(),

@@ -340,11 +340,12 @@ impl RecordCopier {
     async fn salvage(&self, name: &ObjectName, lack: &Lack, known: Term, no_room: &NoRoom) -> Option<bool> {
         let (holder, ballot) = lack.highest;
         let mut record = self.copy_from(holder, name, ballot, false).await?;
-        let State::Object(object) = &mut record.state else { return None };
-        if object.body() != Body::Omitted {
+        if record.object()?.body() != Body::Omitted {
             return None;
         }
-        match self.bodies.fetch(name, &object.hash).await {
+        let fetched = self.bodies.fetch(name, &record).await;
+        let State::Object(object) = &mut record.state else { return None };
+        match fetched {
             Ok(body) => object.set_body(Body::Inline(&body)),
             // A shorter body is a part of its head, and no read would compare it with its hash.
             Err(NotFetched::Unrecoverable(_)) if object.size > BODY_INSIDE_BYTES_MAX as u64 => {

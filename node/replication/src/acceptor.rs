@@ -10,6 +10,7 @@ use holdfast_core::record::{Object, Record, State};
 use holdfast_core::register::Purge;
 use holdfast_core::sometimes;
 use holdfast_core::term::{Ballot, Term};
+use holdfast_core::versions::may_displace;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use node_blobs::{Blobs, Holding};
@@ -157,6 +158,29 @@ impl Acceptor {
             }
             on_done(answer);
         };
+        if !may_displace(name, record) {
+            return self.store_with_body(op, on_done);
+        }
+        let this = self.clone();
+        let name = name.clone();
+        let record = record.clone();
+        tasks::spawn(async move {
+            this.blobs.displaced.set_aside(&name, ballot, &record).await;
+            this.store_with_body(op, on_done);
+        });
+    }
+
+    /// Stores the record of an accept or an install, once this replica has its body.
+    fn store_with_body(
+        self: &Arc<Self>,
+        op: ReplicaOp,
+        on_done: impl FnOnce(Result<ReplicaAnswer, StoreError>) + Send + 'static,
+    ) {
+        let (ReplicaOp::Accept { name, ballot, record } | ReplicaOp::Install { name, ballot, record, .. }) =
+            &op
+        else {
+            unreachable!("only these operations have a record");
+        };
         if record.object().is_some_and(Object::has_placeholder) {
             let store = self.store.clone();
             let name = name.clone();
@@ -170,9 +194,9 @@ impl Acceptor {
             return;
         }
         let Some(body) = op.large_body() else { return self.submit(op, on_done) };
-        let holding = if !is_accept {
+        let holding = if matches!(op, ReplicaOp::Install { .. }) {
             Holding::Copy
-        } else if record.version.0 != ballot && self.completes_unrecoverable(name) {
+        } else if record.version.0 != *ballot && self.completes_unrecoverable(name) {
             Holding::Completion
         } else {
             Holding::Proposal

@@ -48,7 +48,7 @@ pub use inventory::digest_of;
 pub use lister::Lister;
 pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer, Write};
 pub use node_blobs::LocalBlobs;
-pub use node_blobs::{BlobRepair, Damage, NotFetched};
+pub use node_blobs::{BlobRepair, Damage, DisplacedBodies, NotFetched};
 pub use node_blobs::{BlobReplicator, NewChunk};
 pub use node_cluster::{CopyPacer, CopyRates};
 pub use node_cluster::{PeerReports, in_ms};
@@ -79,6 +79,7 @@ pub struct Replication {
     pub changes: Arc<ChangeFeed>,
     pub blobs: Arc<LocalBlobs>,
     pub blob_repair: Arc<BlobRepair>,
+    pub displaced: Arc<DisplacedBodies>,
     pub pacer: Arc<CopyPacer>,
     pub reports: Arc<PeerReports>,
     pub peer_service: Arc<PeerService>,
@@ -186,6 +187,7 @@ impl Replication {
             changes,
             blobs: blobs.local.clone(),
             blob_repair: blobs.repair.clone(),
+            displaced: blobs.displaced.clone(),
             pacer,
             reports,
             peer_service,

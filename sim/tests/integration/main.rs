@@ -22,6 +22,7 @@ mod excuses;
 mod expiry_rests;
 mod explore;
 mod health_is_true;
+mod lagging_replicas_keep_versions;
 mod large_clusters;
 mod large_objects_come_whole_and_once;
 mod machines;

@@ -1,0 +1,125 @@
+//! A replica misses the change that moves a version to another register, and then catches up. It has the version's last intact copy.
+
+use std::time::Duration;
+
+use futures_util::TryStreamExt as _;
+use holdfast::{DeleteOptions, GetOptions, PutOptions};
+use sim::{World, WorldOptions, scenario};
+
+const BUCKET: &str = "versioned";
+const KEY: &str = "key";
+const SMALL_BYTES: usize = 3_000;
+const LARGE_BYTES: usize = (1 << 20) + 1_000;
+const FILL: u8 = 0x5a;
+/// Well over the time for which a replaced file stays.
+const OUTAGE: Duration = Duration::from_secs(200);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Missed {
+    Overwrite,
+    Delete,
+    Undelete,
+}
+
+fn options() -> WorldOptions {
+    WorldOptions { upload_expiry: Duration::from_secs(3600), ..WorldOptions::default() }
+}
+
+scenario!(a_small_version_survives_a_missed_overwrite, options(), |world| {
+    lose_the_other_copies(world, Missed::Overwrite, SMALL_BYTES);
+});
+
+scenario!(a_large_version_survives_a_missed_overwrite, options(), |world| {
+    lose_the_other_copies(world, Missed::Overwrite, LARGE_BYTES);
+});
+
+scenario!(a_small_version_survives_a_missed_delete, options(), |world| {
+    lose_the_other_copies(world, Missed::Delete, SMALL_BYTES);
+});
+
+scenario!(a_small_version_survives_a_missed_undelete, options(), |world| {
+    lose_the_other_copies(world, Missed::Undelete, SMALL_BYTES);
+});
+
+scenario!(a_large_version_survives_a_missed_undelete, options(), |world| {
+    lose_the_other_copies(world, Missed::Undelete, LARGE_BYTES);
+});
+
+scenario!(a_replica_that_keeps_up_sets_nothing_aside, options(), |world| {
+    put_version(world, SMALL_BYTES);
+    for missed in [Missed::Overwrite, Missed::Delete, Missed::Undelete] {
+        change(world, missed);
+    }
+    world.run_for(Duration::from_secs(20));
+    assert!(world.nodes().iter().all(|node| world.disk(node).upload_files().is_empty()));
+});
+
+fn lose_the_other_copies(world: &mut World, missed: Missed, bytes: usize) {
+    let id = put_version(world, bytes);
+    if missed == Missed::Undelete {
+        change(world, Missed::Delete);
+    }
+    world.wait_whole();
+    world.kill("n1");
+    change(world, missed);
+    world.run_for(Duration::from_secs(30));
+    world.kill("n2");
+    world.ask_to_stop("n0");
+    world.run_for(Duration::from_secs(10));
+    corrupt(world, "n0");
+    world.restart("n0");
+    world.run_for(Duration::from_secs(3));
+
+    // This read gives n1 the key's new record. Only one of the two registers has caught up when the outage begins.
+    world.restart("n1");
+    world.call("c0", async |client| drop(client.only("n0").get(BUCKET, KEY, GetOptions::default()).await));
+    world.kill("n0");
+    world.run_for(OUTAGE);
+    world.power_loss("n1");
+    world.restart("n1");
+    world.run_for(OUTAGE);
+
+    world.restart("n0");
+    world.run_for(Duration::from_secs(30));
+    let got = world.call("c0", async move |client| {
+        client.only("n0").get_version(BUCKET, KEY, &id, GetOptions::default()).await
+    });
+    assert!(got.unwrap().body == vec![FILL; bytes]);
+
+    world.run_for(Duration::from_secs(3_700));
+    assert_eq!(world.disk("n1").upload_files().len(), usize::from(bytes == LARGE_BYTES), "a file stays");
+}
+
+/// Returns the version's id.
+fn put_version(world: &mut World, bytes: usize) -> String {
+    world.wait_whole();
+    world.call("c0", async move |client| {
+        let client = client.raw();
+        client.configure_bucket(BUCKET, "versioning = true").await.unwrap();
+        client.put(BUCKET, KEY, vec![FILL; bytes], PutOptions::default()).await.unwrap();
+        client.versions(BUCKET, KEY).try_next().await.unwrap().unwrap().version_id
+    })
+}
+
+fn change(world: &mut World, change: Missed) {
+    world.call("c0", async move |client| {
+        let client = client.only("n0");
+        match change {
+            Missed::Overwrite => drop(client.put(BUCKET, KEY, "newer", PutOptions::default()).await.unwrap()),
+            Missed::Delete => drop(client.delete(BUCKET, KEY, DeleteOptions::default()).await.unwrap()),
+            Missed::Undelete => drop(client.undelete(BUCKET, KEY, Default::default()).await.unwrap()),
+        }
+    });
+}
+
+/// Corrupts every copy of the body on a node.
+fn corrupt(world: &World, node: &str) {
+    let disk = world.disk(node);
+    let segments = disk.files().into_iter().filter(|path| path.starts_with("wal/"));
+    for file in segments.chain(disk.upload_files().into_values()) {
+        disk.edit(&file, |bytes| {
+            let starts = Vec::from_iter(memchr::memmem::find_iter(bytes, &[FILL; SMALL_BYTES]));
+            starts.into_iter().for_each(|at| bytes[at + 100..at + 200].fill(0));
+        });
+    }
+}
