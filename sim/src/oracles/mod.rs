@@ -135,6 +135,8 @@ struct State {
     violation: Option<Violation>,
     /// An operator goes on without what is lost.
     accepts_loss: bool,
+    /// The hashes of the bodies of which no intact copy is left.
+    unrecoverable: BTreeSet<[u8; 32]>,
     /// What a host holds at its first start was proposed before the run.
     inherits: bool,
 }
@@ -191,6 +193,11 @@ impl Oracles {
         let mut state = self.0.lock();
         state.terms.values_mut().for_each(Terms::forget_majorities);
         state.accepts_loss = true;
+    }
+
+    /// Every copy of this body is corrupt or lost, so a replica may copy its record with a placeholder.
+    pub fn expect_unrecoverable(&self, body: &[u8]) {
+        self.0.lock().unrecoverable.insert(*blake3::hash(body).as_bytes());
     }
 
     /// The nodes start from folders that another version wrote.
@@ -340,7 +347,11 @@ impl State {
                 Ok(())
             }
             Fact::Accepted { name, ballot, record, installed } => {
-                record.object().map_or(Ok(()), check_bytes)?;
+                let is_copy = installed || record.version.0 != ballot;
+                let is_placeholder = |object: &&Object| {
+                    is_copy && self.unrecoverable.contains(&object.hash) && object.has_placeholder()
+                };
+                record.object().filter(|object| !is_placeholder(object)).map_or(Ok(()), check_bytes)?;
                 if !installed {
                     self.configs.check_known(layout, name.partition(), ballot.term)?;
                 }

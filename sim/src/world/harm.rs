@@ -171,6 +171,11 @@ impl World {
         self.oracles.expect_misreading(node);
     }
 
+    /// The last intact copy of a small body is gone.
+    pub fn expect_unrecoverable(&mut self, body: &[u8]) {
+        self.oracles.expect_unrecoverable(body);
+    }
+
     /// How long a node's disk takes from here on; `None`: as long as at the beginning.
     pub fn slow_disk(&mut self, node: &str, latency: Option<Latency>) {
         self.disk(node).set_latency(latency.or(self.disk_latency));

@@ -3,12 +3,15 @@
 use bytes::Bytes;
 use holdfast_core::ids::{NodeId, ObjectName, Partition};
 use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::record::{Body, Record, State};
 use holdfast_core::term::{Ballot, ConfigVersion, Term};
 use node_env::witness::{Fact, Recovered};
 
+use super::error::StoreError;
 use super::format;
 use super::shared::Shared;
 use crate::name_of;
+use crate::store::index::memtable::Entry;
 use crate::store::index::scan;
 use crate::store::wal::fact::Placed;
 
@@ -85,10 +88,7 @@ pub(super) fn committed(shared: &Shared, frame: &Bytes, judged: &[Judged]) {
             }
             Judged::Stored { key, placed, installed } => {
                 let (_, entry) = placed.entry(frame);
-                let may_be_placeholder =
-                    entry.body.as_ref().is_some_and(|body| body.iter().all(|byte| *byte == 0));
-                let record = format::decode_entry(key, &entry, !may_be_placeholder);
-                let (Some(name), Ok(record)) = (name_of(key), record) else {
+                let (Some(name), Ok(record)) = (name_of(key), unverified_record(key, &entry)) else {
                     tracing::error!(key = format::readable(key), "newly stored data cannot be read back");
                     continue;
                 };
@@ -113,6 +113,16 @@ pub(super) fn committed(shared: &Shared, frame: &Bytes, judged: &[Judged]) {
             }
         }
     }
+}
+
+/// An entry's record with the stored body, which the witness judges.
+fn unverified_record(key: &[u8], entry: &Entry) -> Result<Record, StoreError> {
+    let Some(body) = &entry.body else { return format::decode_entry(key, entry, true) };
+    let mut record = format::decode_entry(key, entry, false)?;
+    if let State::Object(object) = &mut record.state {
+        object.set_body(Body::Inline(body));
+    }
+    Ok(record)
 }
 
 /// The store says what it holds of a key.

@@ -221,6 +221,7 @@ fn flip_last_chunks(world: &World, node: &str) {
 }
 
 fn declare_lost(world: &mut World, lost: Vec<NodeId>) {
+    world.expect_unrecoverable(&SMALL_BODY);
     world.call("c0", async move |client| {
         client.raw().change_layout(&LayoutChange { lost, ..LayoutChange::default() }).await.unwrap();
     });
