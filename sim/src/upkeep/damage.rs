@@ -1,13 +1,15 @@
 //! Faults in groups, beyond what one replica can absorb: several copies of several objects rot at once, or a majority fails.
 
+use std::slice;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast::{Code, Condition, Error, GetOptions};
+use holdfast::{Code, Condition, Error, GetOptions, LayoutChange};
 use tokio::time::{Instant, sleep};
 
 use super::checks::Question;
-use super::{Checked, Upkeep, ensure};
+use super::layouts::POLL;
+use super::{Checked, RECOVERED_WITHIN, Upkeep, ensure};
 use crate::client::BUCKET;
 use crate::disk::SimDisk;
 use crate::fired::fire;
@@ -64,6 +66,33 @@ impl Upkeep<'_> {
         ensure(self.scrub(SCRUBBED_WITHIN), "stuck", || "a scrub does not end".to_owned())?;
         let lacking = self.world.lacking_bytes();
         ensure(lacking.is_none(), DAMAGE, || format!("a scrub finds all sound, and {lacking:?}"))
+    }
+
+    /// An object's last intact copy is on a disk that is declared lost. Its partition must regain its replicas all the same.
+    pub(super) fn lose_last_copy(&mut self) -> Checked {
+        const KEY: &str = "last-copy";
+        self.put(vec![KEY.to_owned()], OBJECT_BYTES).map_err(|error| Failure::of_oracle("stuck", error))?;
+        self.recover()?;
+        let mut holders = self.world.nodes();
+        holders.retain(|node| self.world.upload_of(node, KEY).is_some());
+        let disk = self.random.pick(&holders);
+        let lost = LayoutChange { lost: self.ids(slice::from_ref(&disk)), ..LayoutChange::default() };
+        self.rot(KEY, PATTERNS[4]);
+        self.world.replace_disk(&disk);
+        self.retry(&lost)?;
+        self.switch_on();
+        let limit = self.world.now() + RECOVERED_WITHIN;
+        while self.layout().held().contains_key(&lost.lost[0]) {
+            ensure(self.world.now() < limit, "stuck", || {
+                "a corrupt object holds a lost disk's move".to_owned()
+            })?;
+            self.world.run_for(POLL);
+        }
+        let read = self.read(KEY);
+        ensure(read.is_err(), DAMAGE, || "an object without an intact copy is served".to_owned())?;
+        self.expect_unsound()?;
+        self.put(vec![KEY.to_owned()], 10).map_err(|error| Failure::of_oracle("stuck", error))?;
+        self.recover()
     }
 
     /// One replica misses some writes, the second one's index rots, and the third is off. The first two must not take those keys for absent.

@@ -98,6 +98,9 @@ impl Upkeep<'_> {
 
     /// Declares a disk lost, first while it still runs.
     pub(super) fn lose_disk(&mut self) -> Checked {
+        if self.random.one_in(3) {
+            return self.lose_last_copy();
+        }
         let disk = self.random.pick(&self.world.nodes());
         let lost = LayoutChange { lost: self.ids(std::slice::from_ref(&disk)), ..LayoutChange::default() };
         self.expect_refusal(&lost, "is not lost")?;
