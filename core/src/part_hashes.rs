@@ -21,6 +21,15 @@ pub struct Span {
     size: u64,
 }
 
+/// A part that has begun to arrive.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SeenPart {
+    /// Counts from 1.
+    pub number: u32,
+    /// The announced length in bytes.
+    pub size: u64,
+}
+
 /// What a join needs of a part at one offset.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PartHashes {
@@ -52,9 +61,11 @@ impl Span {
         (fits && (CHUNK_BYTES + 1..=PART_BYTES_MAX).contains(&size)).then_some(Self { offset, size })
     }
 
-    /// The likely place of part `number`, which counts from 1. Only the last part is usually shorter than the longest.
-    pub fn guess(number: u32, size: u64, longest_size: u64) -> Option<Self> {
-        Self::new(u64::from(number.checked_sub(1)?).checked_mul(longest_size.max(size))?, size)
+    /// The likely place of `part`. Only the last part usually has another size, so `lowest`, the lowest-numbered part seen so far,
+    /// has the size of those before it.
+    pub fn guess(part: SeenPart, lowest: SeenPart) -> Option<Self> {
+        let usual_size = if lowest.number < part.number { lowest.size } else { part.size };
+        Self::new(u64::from(part.number.checked_sub(1)?).checked_mul(usual_size)?, part.size)
     }
 
     /// The object's chunks that lie wholly within the part.
@@ -190,11 +201,19 @@ mod tests {
     }
 
     #[test]
-    fn a_shorter_part_is_placed_after_longest_ones_and_never_beyond_the_largest_object() {
-        assert_eq!(Span::guess(3, 5 * MIB, 0), Span::new(10 * MIB, 5 * MIB));
-        assert_eq!(Span::guess(3, 2 * MIB, 5 * MIB), Span::new(10 * MIB, 2 * MIB));
+    fn a_last_part_of_another_size_spoils_no_other_guess() {
+        let part = |number, size_mib| SeenPart { number, size: size_mib * MIB };
+        for last in [part(3, 2), part(3, 9)] {
+            assert_eq!(Span::guess(last, part(1, 5)), Span::new(10 * MIB, last.size));
+            assert_eq!(Span::guess(part(2, 5), last), Span::new(5 * MIB, 5 * MIB));
+        }
+    }
+
+    #[test]
+    fn no_guess_is_beyond_the_largest_object() {
         for (number, size) in [(0, 5 * MIB), (1, MIB), (10_000, 11 * MIB), (1, 6 << 30), (3, u64::MAX)] {
-            assert_eq!(Span::guess(number, size, 0), None, "{number} {size}");
+            let part = SeenPart { number, size };
+            assert_eq!(Span::guess(part, part), None, "{part:?}");
         }
     }
 

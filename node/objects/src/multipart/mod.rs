@@ -12,7 +12,6 @@ mod unfinished;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{TryStreamExt as _, future};
@@ -21,7 +20,7 @@ use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
-use holdfast_core::part_hashes::{PartHasher, Span};
+use holdfast_core::part_hashes::{PartHasher, SeenPart, Span};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::versions::VersionId;
@@ -81,8 +80,8 @@ pub struct Multipart {
     permits: Arc<Permits>,
     streams: Arc<StreamWriter>,
     open_uploads: Arc<OpenUploads>,
-    /// The size of the longest part that this node has seen of each upload.
-    longest_parts: Cache<UploadId, Arc<AtomicU64>>,
+    /// The lowest-numbered part that this node has seen of each upload.
+    lowest_parts: Cache<UploadId, SeenPart>,
 }
 
 impl Multipart {
@@ -98,7 +97,7 @@ impl Multipart {
             permits,
             streams,
             open_uploads,
-            longest_parts: node_backend::cache::new_cache(RECENT_UPLOADS_MAX),
+            lowest_parts: node_backend::cache::new_cache(RECENT_UPLOADS_MAX),
         }
     }
 
@@ -327,9 +326,12 @@ impl Multipart {
     }
 
     fn likely_span(&self, upload: &MultipartUpload, number: u32, size: u64) -> Option<Span> {
-        let longest =
-            self.longest_parts.get_or_insert_with(&upload.slot.id(), || Ok::<_, ()>(Arc::default()));
-        Span::guess(number, size, longest.ok()?.fetch_max(size, Ordering::Relaxed))
+        let part = SeenPart { number, size };
+        let id = upload.slot.id();
+        // Two parts that race here can only leave a worse guess.
+        let lowest = self.lowest_parts.get(&id).filter(|lowest| lowest.number < number).unwrap_or(part);
+        self.lowest_parts.insert(id, lowest);
+        Span::guess(part, lowest)
     }
 
     async fn check(&self, context: &RequestContext, name: &ObjectName) -> Result<(), Error> {
