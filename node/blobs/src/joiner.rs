@@ -68,6 +68,13 @@ impl Joiner {
         if !is_there && self.sealer.store.is_full() {
             return Err(UploadError::DiskFull);
         }
+        if !is_there && self.replaces_sole_copy(name).await {
+            for part in &parts {
+                if let Part::Sealed(body) = part {
+                    blobs.files.forget_part_hashes(body.upload);
+                }
+            }
+        }
         let mut unnamed = Vec::new();
         let joined = async {
             // This replica may have missed a part, or still be sealing it.
@@ -89,6 +96,17 @@ impl Joiner {
         }
         blobs.on_used(id, Some(name));
         Ok(joined?.hash)
+    }
+
+    /// Whether a part that has become corrupt would take the place of an intact object, with no replica to repair it from.
+    /// Such a join reads and verifies every part.
+    async fn replaces_sole_copy(&self, name: &ObjectName) -> bool {
+        let view = self.sealer.cluster.view();
+        if view.is_some_and(|view| view.quorum(name.partition()).voters().len() > 1) {
+            return false;
+        }
+        let held = self.sealer.store.read_aside(name, false).await;
+        !held.is_ok_and(|held| held.is_none_or(|(_, record)| record.object().is_none()))
     }
 }
 

@@ -156,6 +156,24 @@ scenario!(
     }
 );
 
+scenario!(
+    a_corrupt_part_replaces_no_object_on_a_single_node,
+    WorldOptions { nodes: 1, ..Default::default() },
+    |world| {
+        let Upload { path, list, .. } = begin(world, vec![5 << 20; 4]);
+        let disk = world.disk("n0");
+        let (_, part) = disk.upload_files().pop_first().unwrap();
+        disk.edit(&part, |bytes| bytes[3 << 20] ^= 1);
+        world.call("c0", async move |client| {
+            client.raw().put(BUCKET, "key", "intact", PutOptions::default()).await.unwrap();
+            let head = Request::builder().method("POST").uri(path);
+            let answer = client.request("n0", head, list, 60 * SECOND).await.unwrap();
+            assert_ne!(outcome(&answer), "200");
+            assert_eq!(client.raw().get(BUCKET, "key", GetOptions::default()).await.unwrap().body, "intact");
+        });
+    }
+);
+
 fn complete(world: &mut World, upload: &Upload) {
     let Upload { path, list, .. } = upload.clone();
     assert_eq!(

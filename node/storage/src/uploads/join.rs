@@ -33,7 +33,7 @@ impl Part {
 }
 
 impl Uploads {
-    /// Makes a join read and verify this part, which was found to be corrupt.
+    /// Makes a join read and verify this part.
     pub fn forget_part_hashes(&self, part: UploadId) {
         self.part_hashes.lock().remove(part);
     }

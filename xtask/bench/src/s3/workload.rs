@@ -1,5 +1,6 @@
 //! The rows of the S3 benchmark.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use http::{Method, Uri};
@@ -12,6 +13,9 @@ use crate::Failure;
 
 /// The default of the AWS tools.
 const PART_BYTES: usize = 8 * MIB;
+
+/// Counts the multipart uploads of this process.
+static UPLOADS: AtomicUsize = AtomicUsize::new(0);
 
 pub(super) const WORKLOADS: [Workload; 9] = [
     Workload { name: "put-1k", kind: Kind::Put, bytes: 1024, in_flight: 64 },
@@ -114,7 +118,10 @@ impl Workload {
 
     /// Including the completion.
     async fn multipart(&self, endpoint: &Endpoint, parts: usize) -> Result<(), Failure> {
-        let (key, credentials, first) = (&self.key(0), Some(&endpoint.credentials), &endpoint.buckets[0]);
+        // A new key each time, because a single node reads all parts before it replaces an object.
+        let key = &self.key(UPLOADS.fetch_add(1, Ordering::Relaxed));
+        let credentials = Some(&endpoint.credentials);
+        let first = &endpoint.buckets[0];
         let post = async |url: Uri, body: String| {
             let answer = endpoint.connect(0).await?.send(Method::POST, &url, vec![body.into()]).await?;
             Ok::<_, Failure>(String::from_utf8(answer.start)?)
