@@ -11,9 +11,9 @@ const WORSE_SHARE_MAX = 0.1;
 const WORSE_MARK = "**worse**";
 const FIGURES = [
   { title: "Per second", field: "per_second", isRate: true },
-  { title: "Server CPU, µs each", field: "cpu_us", isRate: false },
+  { title: "Server CPU, µs per request or MiB", field: "cpu_us", isRate: false },
   // The bytes written during gets belong to background work, and their ratios are noise.
-  { title: "KiB written each, by all replicas", field: "written_kib", isRate: false, skipsGets: true },
+  { title: "KiB written per request or MiB, by all replicas", field: "written_kib", isRate: false, skipsGets: true },
 ];
 
 /** Prints a table for each figure, with a row for each workload. Stores that were loaded `together` have no comparable rates. */

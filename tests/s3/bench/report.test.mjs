@@ -10,7 +10,7 @@ function rowsOf(values, options) {
   const sampleOf = ([target, value]) => ({ target, workload: "put", unit: "MiB", per_second: value, cpu_us: value, written_kib: 1 });
   const rows = [];
   printReport({ printRow: (row) => rows.push(row) }, Object.entries(values).map(sampleOf), options);
-  return { rate: rows.find((row) => row["Per second"]), cpu: rows.find((row) => row["Server CPU, µs each"]) };
+  return { rate: rows.find((row) => row["Per second"]), cpu: rows.find((row) => row["Server CPU, µs per request or MiB"]) };
 }
 
 test("a lower rate or a higher cost is marked beyond 10 %", () => {
