@@ -64,7 +64,8 @@ impl Uploads {
         hash: Hash,
         chunks: Vec<Hash>,
     ) -> Result<(), UploadError> {
-        let (size, read) = (footer.size, upload.clone());
+        let size = footer.size;
+        let read = upload.clone();
         let tree = self.perform(move || tree_of(&*read.file, size, chunks)).await?;
         if tree.last() != Some(&hash) {
             return Err(UploadError::Mismatch);
@@ -83,7 +84,8 @@ impl Uploads {
         // parts, since others wait for a turn.
         let found = upload.found_bytes.min(size);
         for at in (0..found).step_by(WRITTEN_AGAIN) {
-            let (upload, end) = (upload.clone(), found.min(at + WRITTEN_AGAIN as u64));
+            let upload = upload.clone();
+            let end = found.min(at + WRITTEN_AGAIN as u64);
             self.perform(move || Ok(write_again(&*upload.file, at..end)?)).await?;
         }
         let end = footer.encode(tree);
@@ -93,7 +95,9 @@ impl Uploads {
             Ok(written.file.write_at(size, &end)?)
         })
         .await?;
-        let (number, upload, folder) = (upload.number, upload.clone(), self.folder.clone());
+        let number = upload.number;
+        let upload = upload.clone();
+        let folder = self.folder.clone();
         let synced = self.perform(move || {
             let _alone = upload.syncs.alone();
             folder.check()?;
