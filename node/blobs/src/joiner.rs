@@ -9,6 +9,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::limit::Limit;
+use holdfast_core::versions::Versions;
 use holdfast_proto::v1;
 use node_env::tasks;
 use node_storage::LargeBody;
@@ -95,6 +96,9 @@ impl Joiner {
             blobs.unnamed.lock().hurry(part, SEALED_FOR);
         }
         blobs.on_used(id, Some(name));
+        if let Err(UploadError::Damaged(chunk)) = &joined {
+            tracing::error!(%name, chunk, "a part of a multipart upload is corrupt on this replica");
+        }
         Ok(joined?.hash)
     }
 
@@ -106,7 +110,8 @@ impl Joiner {
             return false;
         }
         let held = self.sealer.store.read_aside(name, false).await;
-        !held.is_ok_and(|held| held.is_none_or(|(_, record)| record.object().is_none()))
+        // Behind a delete marker, the version `null` may be replaced too.
+        !held.is_ok_and(|held| held.is_none_or(|(_, record)| Versions::of(&record).is_none()))
     }
 }
 

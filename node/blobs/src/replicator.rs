@@ -39,6 +39,15 @@ const JOIN_GRACE: Duration = Duration::from_secs(1);
 /// A replica whose join makes no step for this long is given up.
 const JOIN_STALL_MAX: Duration = Duration::from_secs(30);
 
+/// How one replica's join has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Joined {
+    Hash(Hash),
+    /// It has read a corrupt part. The others may not have read theirs, so only a copy shows that some replica's is intact.
+    Corrupt,
+    Failed,
+}
+
 /// A chunk that comes in.
 #[derive(Clone, Debug)]
 pub struct NewChunk {
@@ -137,38 +146,55 @@ impl BlobReplicator {
         let ask = Ask::Join(v1::Join { bucket, key, upload, parts: parts.iter().map(part).collect() });
         let quorum = self.cluster.view()?.quorum(name.partition()).clone();
         let ask = |node: &NodeId| join(ready(*node), self.join_on(*node, &ask));
-        let (mut asked, mut hashes) =
-            (FuturesUnordered::from_iter(quorum.voters().iter().map(ask)), BTreeMap::new());
-        while let Some((node, hash)) = asked.next().await {
-            hashes.insert(node, hash);
-            if hash.is_some() && quorum.is_majority(|node| hashes.get(&node) == Some(&hash)) {
+        let mut asked = FuturesUnordered::from_iter(quorum.voters().iter().map(ask));
+        let mut answers = BTreeMap::new();
+        while let Some((node, joined)) = asked.next().await {
+            answers.insert(node, joined);
+            let hash = match joined {
+                Joined::Hash(hash) => hash,
+                Joined::Corrupt => return None,
+                Joined::Failed => continue,
+            };
+            if quorum.is_majority(|node| answers.get(&node) == Some(&joined)) {
                 sometimes!("a majority has joined the parts of an upload");
                 let is_awaited =
-                    |node: &NodeId| !hashes.contains_key(node) && self.cluster.peers.links.is_healthy(*node);
-                if quorum.voters().iter().any(is_awaited) {
-                    drop(timeout(JOIN_GRACE, asked.count()).await);
-                }
-                return hash;
+                    |node: &NodeId| !answers.contains_key(node) && self.cluster.peers.links.is_healthy(*node);
+                let is_any_corrupt = asked.any(|(_, joined)| ready(joined == Joined::Corrupt));
+                let is_refuted = quorum.voters().iter().any(is_awaited)
+                    && timeout(JOIN_GRACE, is_any_corrupt).await == Ok(true);
+                return (!is_refuted).then_some(hash);
             }
         }
         None
     }
 
-    async fn join_on(&self, node: NodeId, ask: &Ask) -> Option<Hash> {
-        let (mut steps, mut until, mut pause) = (0, Instant::now() + JOIN_STALL_MAX, RETRY_PAUSE);
+    async fn join_on(&self, node: NodeId, ask: &Ask) -> Joined {
+        let mut steps = 0;
+        let mut until = Instant::now() + JOIN_STALL_MAX;
+        let mut pause = RETRY_PAUSE;
         loop {
-            match timeout_at(until, self.ask_replica(Asker::Me, node, ask.clone())).await.ok()?.ok()? {
-                Ok(Reply::Join(reply)) if !reply.hash.is_empty() => return hash_from_slice(&reply.hash).ok(),
+            let asked = self.ask_replica(Asker::Me, node, ask.clone());
+            let Ok(Ok(reply)) = timeout_at(until, asked).await else { return Joined::Failed };
+            match reply {
+                Ok(Reply::Join(reply)) if !reply.hash.is_empty() => {
+                    return hash_from_slice(&reply.hash).map_or(Joined::Failed, Joined::Hash);
+                }
                 Ok(Reply::Join(reply)) if reply.steps == steps => {}
                 Ok(Reply::Join(reply)) => {
-                    (steps, until, pause) = (reply.steps, Instant::now() + JOIN_STALL_MAX, RETRY_PAUSE);
+                    steps = reply.steps;
+                    until = Instant::now() + JOIN_STALL_MAX;
+                    pause = RETRY_PAUSE;
+                }
+                Ok(Reply::Error(detail)) => {
+                    let is_corrupt = Error::try_from(detail).is_ok_and(|error| error.code == Code::Integrity);
+                    return if is_corrupt { Joined::Corrupt } else { Joined::Failed };
                 }
                 // The link for bytes connects at its first use, and a busy peer may be suspected for a moment.
                 Err(LinkError) if pause <= 2 * RETRY_PAUSE_MAX => {
                     sleep(pause).await;
                     pause *= 2;
                 }
-                _ => return None,
+                _ => return Joined::Failed,
             }
         }
     }

@@ -156,23 +156,66 @@ scenario!(
     }
 );
 
-scenario!(
-    a_corrupt_part_replaces_no_object_on_a_single_node,
-    WorldOptions { nodes: 1, ..Default::default() },
-    |world| {
-        let Upload { path, list, .. } = begin(world, vec![5 << 20; 4]);
-        let disk = world.disk("n0");
+fn single_node() -> WorldOptions {
+    WorldOptions { nodes: 1, ..Default::default() }
+}
+
+scenario!(a_corrupt_part_replaces_no_object_on_a_single_node, single_node(), |world| {
+    let upload = begin_with_corrupt_part(world);
+    assert_refused(world, upload);
+    assert_eq!(get_null_version(world), "intact");
+});
+
+scenario!(a_corrupt_part_replaces_no_version_behind_a_marker, single_node(), |world| {
+    let upload = begin_with_corrupt_part(world);
+    world.call("c0", async |client| {
+        client.raw().configure_bucket(BUCKET, "versioning = true").await.unwrap();
+        client.raw().delete(BUCKET, "key", DeleteOptions::default()).await.unwrap();
+        client.raw().configure_bucket(BUCKET, "versioning = \"suspended\"").await.unwrap();
+    });
+    assert_refused(world, upload);
+    assert_eq!(get_null_version(world), "intact");
+});
+
+// The restarted replica has lost the parts' hashes, and so is the only one that reads them.
+scenario!(a_replica_that_reads_a_corrupt_part_is_not_outvoted, WorldOptions::default(), |world| {
+    let upload = begin_with_corrupt_part(world);
+    world.kill("n1");
+    world.restart("n1");
+    world.wait_whole();
+    assert_refused(world, upload);
+    assert_eq!(get_null_version(world), "intact");
+});
+
+/// The key holds an object, and one chunk of a part is corrupt on every node.
+fn begin_with_corrupt_part(world: &mut World) -> Upload {
+    let upload = begin(world, vec![5 << 20; 3]);
+    world.call("c0", async |client| {
+        client.raw().put(BUCKET, "key", "intact", PutOptions::default()).await.unwrap();
+    });
+    world.run_for(5 * SECOND);
+    for node in world.nodes() {
+        let disk = world.disk(&node);
         let (_, part) = disk.upload_files().pop_first().unwrap();
         disk.edit(&part, |bytes| bytes[3 << 20] ^= 1);
-        world.call("c0", async move |client| {
-            client.raw().put(BUCKET, "key", "intact", PutOptions::default()).await.unwrap();
-            let head = Request::builder().method("POST").uri(path);
-            let answer = client.request("n0", head, list, 60 * SECOND).await.unwrap();
-            assert_ne!(outcome(&answer), "200");
-            assert_eq!(client.raw().get(BUCKET, "key", GetOptions::default()).await.unwrap().body, "intact");
-        });
     }
-);
+    upload
+}
+
+fn assert_refused(world: &mut World, Upload { path, list, .. }: Upload) {
+    let answer = world.call("c0", async move |client| {
+        client.request("n0", Request::builder().method("POST").uri(path), list, 60 * SECOND).await.unwrap()
+    });
+    assert_eq!(outcome(&answer), "InvalidPart");
+    assert!(element(&answer, "<Message>").unwrap().ends_with("upload it again"));
+}
+
+fn get_null_version(world: &mut World) -> Bytes {
+    let get = async |client: SimClient| {
+        client.raw().get_version(BUCKET, "key", "null", GetOptions::default()).await
+    };
+    world.call("c0", get).unwrap().body
+}
 
 fn complete(world: &mut World, upload: &Upload) {
     let Upload { path, list, .. } = upload.clone();

@@ -70,6 +70,7 @@ impl PartReader<'_> {
         }
         self.read_current(number, part.hash, index).await.map_err(|error| match error.code {
             Code::NotFound => invalid(format!("part {number} was replaced during the completion")),
+            Code::Integrity => invalid(format!("part {number} is corrupt on every replica: upload it again")),
             _ => error,
         })
     }
