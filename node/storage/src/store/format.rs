@@ -331,7 +331,10 @@ fn checksum(key: &[u8], rest: &[u8]) -> [u8; 8] {
 
 /// A stored key for a message to people.
 pub(super) fn readable(key: &[u8]) -> String {
-    String::from_utf8_lossy(key).replacen('\0', "/", 1)
+    match crate::name_of(key).and_then(|name| name.origin()) {
+        Some((owner, _)) => format!("a noncurrent version of {owner}"),
+        None => String::from_utf8_lossy(key).replacen('\0', "/", 1),
+    }
 }
 
 #[cfg(test)]
