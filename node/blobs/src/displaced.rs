@@ -1,15 +1,16 @@
-//! Keeps a small body that [is displaced](holdfast_core::versions::is_displaced) on this replica, until the register that needs it
+//! Keeps a small body that [is displaced](holdfast_core::versions::Displacement) on this replica, until the register that needs it
 //! has arrived. The body becomes an unnamed file, as a replaced large body is, and [`LocalBlobs`] removes both by the same rule.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_core::error::Code;
+use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{NodeId, ObjectName, UploadId};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::term::Ballot;
-use holdfast_core::versions::{counterpart, is_displaced};
+use holdfast_core::versions::{Displacement, displacements};
 use node_storage::LargeBody;
 use node_storage::store::BODY_INSIDE_BYTES_MAX;
 use node_storage::uploads::UploadError;
@@ -27,20 +28,21 @@ impl DisplacedBodies {
     /// Precedes the write of `new` to `register`. It never refuses that write: a delete must work on a full disk.
     pub async fn set_aside(&self, register: &ObjectName, ballot: Ballot, new: &Record) {
         let store = &self.blobs.store;
-        if self.displaced_record(register, ballot, new).await.is_none() {
+        if self.displaced_registers(register, ballot, new).await.is_empty() {
             return;
         }
         // On a slow replica the other register's write is usually just waiting for its commit.
         store.apply_all(Vec::new()).await;
-        if self.displaced_record(register, ballot, new).await.is_none() || !store.has_room_for_files() {
-            return;
-        }
-        let Ok(Some((_, old))) = store.read_aside(register, true).await else { return };
-        let Some(object) = old.object() else { return };
-        let Some(bytes) = object.body().inline().cloned() else { return };
-        if let Err(error) = self.write(&file_of(register, object), bytes).await {
-            let error = self.blobs.judged(error);
-            tracing::debug!(%register, %error, "cannot set a displaced body aside");
+        for from in self.displaced_registers(register, ballot, new).await {
+            if store.has_room_for_files()
+                && let Ok(Some((_, record))) = store.read_aside(&from, true).await
+                && let Some(object) = record.object()
+                && let Some(bytes) = object.body().inline()
+                && let Err(error) = self.write(&file_of(&from, object), bytes.clone()).await
+            {
+                let error = self.blobs.judged(error);
+                tracing::debug!(register = %from, %error, "cannot set a displaced body aside");
+            }
         }
     }
 
@@ -64,18 +66,39 @@ impl DisplacedBodies {
         }
     }
 
-    /// The head of the record whose small body `new` displaces.
-    async fn displaced_record(&self, register: &ObjectName, ballot: Ballot, new: &Record) -> Option<Record> {
-        let store = &self.blobs.store;
-        let (held, old) = store.read_aside(register, false).await.ok()??;
-        let object = old.object()?;
-        // A shorter body is a part of its head, and so is never corrupt alone.
-        let is_beside_head = object.body().upload().is_none() && object.size > BODY_INSIDE_BYTES_MAX as u64;
-        if held >= ballot || !is_beside_head {
-            return None;
+    /// The registers whose small bodies `new` displaces.
+    async fn displaced_registers(
+        &self,
+        register: &ObjectName,
+        ballot: Ballot,
+        new: &Record,
+    ) -> Vec<ObjectName> {
+        let mut registers = Vec::new();
+        if self.head_of(register).await.is_none_or(|(held, _)| held >= ballot) {
+            return registers;
         }
-        let other = store.read_aside(&counterpart(register, &old)?, false).await.ok().flatten();
-        is_displaced(register, &old, new, other.as_ref().map(|(_, other)| other)).then_some(old)
+        let Some((_, own)) = self.head_of(&key_of(register)).await else { return registers };
+        for Displacement { from, to } in displacements(register, &own, new) {
+            let Some(hash) = self.small_body_in(&from).await else { continue };
+            let has_arrived = match &to {
+                Some(to) => self.small_body_in(to).await == Some(hash),
+                None => false,
+            };
+            registers.extend((!has_arrived).then_some(from));
+        }
+        registers
+    }
+
+    /// The hash of a body that lies beside its head. A shorter one is a part of the head, and so is never corrupt alone.
+    async fn small_body_in(&self, register: &ObjectName) -> Option<Hash> {
+        let (_, head) = self.head_of(register).await?;
+        let object = head.object()?;
+        (object.body().upload().is_none() && object.size > BODY_INSIDE_BYTES_MAX as u64)
+            .then_some(object.hash)
+    }
+
+    async fn head_of(&self, register: &ObjectName) -> Option<(Ballot, Record)> {
+        self.blobs.store.read_aside(register, false).await.ok()?
     }
 
     async fn write(&self, file: &LargeBody, bytes: Bytes) -> Result<(), UploadError> {
@@ -95,14 +118,26 @@ impl DisplacedBodies {
     }
 }
 
+/// Whether this file of `owner` is a displaced body, and so no unfinished upload.
+pub(crate) fn is_displaced(id: UploadId, owner: &ObjectName) -> bool {
+    id.0 >> 64 == u128::from(tag_of(owner))
+}
+
 /// Every replica derives the same file from the key and the hash, so they can ask each other for it.
 fn file_of(register: &ObjectName, object: &Object) -> LargeBody {
-    let name = register.origin().map_or_else(|| register.clone(), |(key, _)| key);
-    let mut id = [0; 16];
-    blake3::Hasher::new_derive_key("holdfast displaced body")
-        .update(&object.hash)
-        .update(name.to_string().as_bytes())
-        .finalize_xof()
-        .fill(&mut id);
-    LargeBody { name, upload: UploadId(u128::from_be_bytes(id)), size: object.size, hash: object.hash }
+    let name = key_of(register);
+    let upload = UploadId(u128::from(tag_of(&name)) << 64 | u128::from(first_bits(&object.hash)));
+    LargeBody { name, upload, size: object.size, hash: object.hash }
+}
+
+fn tag_of(key: &ObjectName) -> u64 {
+    first_bits(&blake3::derive_key("holdfast displaced body", key.to_string().as_bytes()))
+}
+
+fn first_bits(hash: &Hash) -> u64 {
+    u64::from_be_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
+}
+
+fn key_of(register: &ObjectName) -> ObjectName {
+    register.origin().map_or_else(|| register.clone(), |(key, _)| key)
 }

@@ -12,6 +12,7 @@ use node_storage::store::Store;
 use node_storage::uploads::{Area, Footer, UploadError, Walk};
 use tokio::time::{Duration, Instant, sleep};
 
+use crate::displaced::is_displaced;
 use crate::local::LocalBlobs;
 use crate::unnamed::Owned;
 
@@ -115,7 +116,8 @@ impl Finder<'_> {
                 let owned = owners.get(&id).cloned();
                 let is_superseded =
                     owned.is_none() && self.is_superseded(id, footer.as_ref()).await == Some(true);
-                if is_superseded && !blobs.unnamed.lock().contains(id) {
+                let is_displaced = footer.as_ref().is_some_and(|footer| is_displaced(id, &footer.owner));
+                if (is_superseded || is_displaced) && !blobs.unnamed.lock().contains(id) {
                     return blobs.on_unnamed(vec![id]);
                 }
                 (owned, self.time_left(id).await)

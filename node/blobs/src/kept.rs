@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::limit::Limit;
+use holdfast_core::versions::VersionId;
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
 use parking_lot::Mutex;
@@ -65,10 +66,12 @@ impl KeptBodies {
         let Some(versions) = held.and_then(|(_, record)| record.versions) else { return Ok(false) };
         let numbers = Vec::from_iter(versions.kept.iter().rev());
         for page in numbers.chunks(PAGE_ROWS.get()) {
-            let sides = Vec::from_iter(page.iter().map(|number| owner.side(*number)));
+            let sides =
+                Vec::from_iter(page.iter().map(|number| (owner.side(*number), versions.id_of(*number))));
             let lacks_any = move |store: &Store| -> Result<bool, StoreError> {
-                for side in &sides {
-                    if store.read(side, false)?.is_none_or(|(_, copy)| copy.object().is_none()) {
+                for (side, id) in &sides {
+                    let held = store.read(side, false)?;
+                    if held.and_then(|(_, copy)| copy.object().map(VersionId::of)) != Some(*id) {
                         return Ok(true);
                     }
                 }

@@ -13,7 +13,7 @@ use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{NodeId, ObjectName};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
-use holdfast_core::versions::counterpart;
+use holdfast_core::versions::{VersionId, register_of};
 use node_cluster::{Cluster, Purpose};
 use node_env::Workers;
 use node_replication::{CopyPacer, DisplacedBodies, NotFetched};
@@ -85,35 +85,53 @@ impl BodyRepair {
         Err(if is_unrecoverable { NotFetched::Unrecoverable(quorum.config()) } else { NotFetched::ForNow })
     }
 
-    /// A lagging replica may hold a version in its previous register, or have set it aside. The places are read in the order in
-    /// which the body passes them, so that a move in between does not hide it.
+    /// A lagging replica may hold a version in its previous register, or have set it aside. That file is read last, because
+    /// it is written before the body leaves a register.
     async fn body_on(&self, node: NodeId, name: &ObjectName, head: &Record) -> Result<Option<Bytes>, Code> {
         let Some(object) = head.object() else { return Ok(None) };
-        let is_version = name.bucket.is_shadow() || head.versions.is_some();
-        if is_version && let Some(other) = counterpart(name, head) {
-            match self.body_in(node, &other, &object.hash).await {
+        let key = name.origin().map_or_else(|| name.clone(), |(key, _)| key);
+        let key_head = self.read_on(node, &key, false).await;
+        let previous =
+            key_head.iter().flatten().find_map(|head| register_of(&key, head, VersionId::of(object)));
+        if let Some(previous) = previous.filter(|previous| previous != name) {
+            match self.body_in(node, &previous, &object.hash).await {
                 Ok(None) | Err(Code::Integrity) => {}
                 found => return found,
             }
-            if let Some(body) = self.displaced.read_from(node, name, object).await? {
-                sometimes!("a body is repaired from a displaced copy");
-                return Ok(Some(body));
-            }
         }
-        self.body_in(node, name, &object.hash).await
+        let in_register = self.body_in(node, name, &object.hash).await;
+        if !matches!(in_register, Ok(None) | Err(Code::Integrity)) {
+            return in_register;
+        }
+        if let Some(body) = self.displaced.read_from(node, name, object).await? {
+            sometimes!("a body is repaired from a displaced copy");
+            return Ok(Some(body));
+        }
+        // Without the key's record, a register may have been left out.
+        key_head.and(in_register)
     }
 
     async fn body_in(&self, node: NodeId, register: &ObjectName, hash: &Hash) -> Result<Option<Bytes>, Code> {
+        let held = self.read_on(node, register, true).await?;
+        let object = held.as_ref().and_then(Record::object).filter(|object| object.hash == *hash);
+        Ok(object.and_then(|object| object.body().inline().cloned()))
+    }
+
+    async fn read_on(
+        &self,
+        node: NodeId,
+        register: &ObjectName,
+        with_body: bool,
+    ) -> Result<Option<Record>, Code> {
         let held = if node == self.cluster.me {
-            self.store.read_aside(register, true).await.map_err(|error| match error {
+            self.store.read_aside(register, with_body).await.map_err(|error| match error {
                 StoreError::Integrity(_) => Code::Integrity,
                 _ => Code::Unavailable,
-            })?
+            })
         } else {
-            read_from(&self.cluster, node, register, true).await?
+            read_from(&self.cluster, node, register, with_body).await
         };
-        let object = held.as_ref().and_then(|(_, record)| record.object());
-        Ok(object.filter(|object| object.hash == *hash).and_then(|object| object.body().inline().cloned()))
+        Ok(held?.map(|(_, record)| record))
     }
 
     async fn repair(&self, name: &ObjectName) -> Result<(), NotFetched> {

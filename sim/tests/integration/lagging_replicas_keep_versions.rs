@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use holdfast::{DeleteOptions, GetOptions, PutOptions};
+use holdfast::{DeleteOptions, GetOptions, Purge, PutOptions};
 use sim::{World, WorldOptions, scenario};
 
 const BUCKET: &str = "versioned";
@@ -45,6 +45,32 @@ scenario!(a_large_version_survives_a_missed_undelete, options(), |world| {
     lose_the_other_copies(world, Missed::Undelete, LARGE_BYTES);
 });
 
+scenario!(an_object_from_before_versioning_survives_a_missed_undelete, options(), |world| {
+    world.wait_whole();
+    put(world, SMALL_BYTES);
+    configure(world, "versioning = true");
+    change(world, Missed::Delete);
+    miss_and_lose_the_other_copies(world, &[Missed::Undelete], "null".to_owned(), SMALL_BYTES);
+});
+
+// The undelete leaves it as the only version, and the overwrite then keeps it as number 0.
+scenario!(a_null_version_survives_a_missed_change_of_its_number, options(), |world| {
+    let first = put_version(world, 10);
+    configure(world, "versioning = \"suspended\"");
+    put(world, SMALL_BYTES);
+    configure(world, "versioning = true");
+    change(world, Missed::Delete);
+    world.call("c0", async move |client| {
+        client.raw().purge(BUCKET, KEY, Purge::Version(&first), Default::default()).await.unwrap();
+    });
+    miss_and_lose_the_other_copies(
+        world,
+        &[Missed::Undelete, Missed::Overwrite],
+        "null".to_owned(),
+        SMALL_BYTES,
+    );
+});
+
 scenario!(a_replica_that_keeps_up_sets_nothing_aside, options(), |world| {
     put_version(world, SMALL_BYTES);
     for missed in [Missed::Overwrite, Missed::Delete, Missed::Undelete] {
@@ -59,9 +85,13 @@ fn lose_the_other_copies(world: &mut World, missed: Missed, bytes: usize) {
     if missed == Missed::Undelete {
         change(world, Missed::Delete);
     }
+    miss_and_lose_the_other_copies(world, &[missed], id, bytes);
+}
+
+fn miss_and_lose_the_other_copies(world: &mut World, missed: &[Missed], id: String, bytes: usize) {
     world.wait_whole();
     world.kill("n1");
-    change(world, missed);
+    missed.iter().for_each(|missed| change(world, *missed));
     world.run_for(Duration::from_secs(30));
     world.kill("n2");
     world.ask_to_stop("n0");
@@ -86,19 +116,29 @@ fn lose_the_other_copies(world: &mut World, missed: Missed, bytes: usize) {
     });
     assert!(got.unwrap().body == vec![FILL; bytes]);
 
-    world.run_for(Duration::from_secs(3_700));
+    world.run_for(OUTAGE * 4);
     assert_eq!(world.disk("n1").upload_files().len(), usize::from(bytes == LARGE_BYTES), "a file stays");
 }
 
 /// Returns the version's id.
 fn put_version(world: &mut World, bytes: usize) -> String {
     world.wait_whole();
-    world.call("c0", async move |client| {
-        let client = client.raw();
-        client.configure_bucket(BUCKET, "versioning = true").await.unwrap();
-        client.put(BUCKET, KEY, vec![FILL; bytes], PutOptions::default()).await.unwrap();
-        client.versions(BUCKET, KEY).try_next().await.unwrap().unwrap().version_id
+    configure(world, "versioning = true");
+    put(world, bytes);
+    world.call("c0", async |client| {
+        client.raw().versions(BUCKET, KEY).try_next().await.unwrap().unwrap().version_id
     })
+}
+
+fn put(world: &mut World, bytes: usize) {
+    world.call("c0", async move |client| {
+        client.raw().put(BUCKET, KEY, vec![FILL; bytes], PutOptions::default()).await.unwrap();
+    });
+}
+
+fn configure(world: &mut World, settings: &'static str) {
+    world.call("c0", async move |client| client.raw().configure_bucket(BUCKET, settings).await.unwrap());
+    world.run_for(Duration::from_secs(3));
 }
 
 fn change(world: &mut World, change: Missed) {
