@@ -9,6 +9,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::limit::Limit;
+use holdfast_core::sometimes;
 use holdfast_core::versions::Versions;
 use holdfast_proto::v1;
 use node_env::tasks;
@@ -19,6 +20,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::SEALED_FOR;
+use crate::repair::BlobRepair;
 use crate::sealer::Sealer;
 
 /// A longer join answers with its progress.
@@ -26,14 +28,15 @@ const ANSWER_WITHIN_MS: Limit = Limit::new("milliseconds until a join reports", 
 
 pub(crate) struct Joiner {
     sealer: Arc<Sealer>,
+    repair: Arc<BlobRepair>,
     running: Mutex<BTreeMap<UploadId, Outcome>>,
 }
 
 type Outcome = watch::Receiver<Option<Result<Hash, Error>>>;
 
 impl Joiner {
-    pub(crate) fn new(sealer: Arc<Sealer>) -> Self {
-        Self { sealer, running: Mutex::default() }
+    pub(crate) fn new(sealer: Arc<Sealer>, repair: Arc<BlobRepair>) -> Self {
+        Self { sealer, repair, running: Mutex::default() }
     }
 
     /// Begins the join unless it is under way, and waits a moment for its end.
@@ -89,17 +92,33 @@ impl Joiner {
                     self.sealer.hold(body, false).await?;
                 }
             }
-            blobs.files.join(name, id, parts).await
+            match blobs.files.join(name, id, parts.clone()).await {
+                Err(UploadError::Damaged(_)) => {
+                    // Fetching the whole object instead would drop chunks that may be intact only here.
+                    self.repair_parts(&parts).await;
+                    blobs.files.join(name, id, parts).await
+                }
+                joined => joined,
+            }
         };
         let joined = joined.await;
         for part in unnamed {
             blobs.unnamed.lock().hurry(part, SEALED_FOR);
         }
         blobs.on_used(id, Some(name));
-        if let Err(UploadError::Damaged(chunk)) = &joined {
-            tracing::error!(%name, chunk, "a part of a multipart upload is corrupt on this replica");
-        }
         Ok(joined?.hash)
+    }
+
+    /// Reads every chunk of the parts, and replaces the corrupt ones with those of other replicas.
+    async fn repair_parts(&self, parts: &[Part]) {
+        sometimes!("a join meets a corrupt part");
+        for part in parts {
+            let Part::Sealed(body) = part else { continue };
+            for index in 0..body.shape().chunks() {
+                // The next join reads whatever is still corrupt, and reports it.
+                drop(self.repair.check_chunk(body, index).await);
+            }
+        }
     }
 
     /// Whether a part that has become corrupt would take the place of an intact object, with no replica to repair it from.

@@ -43,7 +43,7 @@ const JOIN_STALL_MAX: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Joined {
     Hash(Hash),
-    /// It has read a corrupt part. The others may not have read theirs, so only a copy shows that some replica's is intact.
+    /// It has read a corrupt part, and could not repair that. The others may only not have read theirs.
     Corrupt,
     Failed,
 }

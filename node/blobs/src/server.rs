@@ -68,7 +68,7 @@ impl BlobServer {
     ) -> Self {
         let (copies, queued_copies) = (Semaphore::new(COPIES), Semaphore::new(COPIES_QUEUED_MAX));
         Self {
-            joiner: Arc::new(Joiner::new(sealer.clone())),
+            joiner: Arc::new(Joiner::new(sealer.clone(), blob_repair.clone())),
             aborted: Aborted::default(),
             copies,
             queued_copies,

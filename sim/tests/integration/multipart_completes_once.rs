@@ -187,6 +187,24 @@ scenario!(a_replica_that_reads_a_corrupt_part_is_not_outvoted, WorldOptions::def
     assert_eq!(get_null_version(world), "intact");
 });
 
+scenario!(a_replica_with_a_corrupt_part_keeps_its_intact_chunks, WorldOptions::default(), |world| {
+    let upload = begin_with_corrupt_part(world);
+    let disk = world.disk("n1");
+    let (_, part) = disk.upload_files().pop_first().unwrap();
+    disk.edit(&part, |bytes| {
+        bytes[3 << 20] ^= 1;
+        bytes[1 << 20] ^= 1;
+    });
+    world.kill("n1");
+    world.restart("n1");
+    world.wait_whole();
+    world
+        .call("c0", async |client| client.raw().delete(BUCKET, "key", DeleteOptions::default()).await)
+        .unwrap();
+    complete(world, &upload);
+    assert_stored(world, &upload);
+});
+
 /// The key holds an object, and one chunk of a part is corrupt on every node.
 fn begin_with_corrupt_part(world: &mut World) -> Upload {
     let upload = begin(world, vec![5 << 20; 3]);
