@@ -15,6 +15,7 @@ pub mod background;
 pub mod body_prefix;
 pub mod byte_range;
 pub mod client;
+pub mod coding;
 pub mod compaction;
 pub mod condition;
 pub mod error;

@@ -1,0 +1,12 @@
+//! Erasure coding of large bodies within a partition's replicas. `docs/decisions/erasure-coding.md` has the argument.
+//!
+//! A code's data shards equal a majority of its replicas, and the rules keep one invariant: every majority can rebuild, from its
+//! own files, each body that its newest records name or keep. The register protocol does not know of them.
+
+mod code;
+mod rules;
+mod slots;
+
+pub use code::Code;
+pub use rules::{Arrival, Claim, Form, LocalBody, Need, Replica};
+pub use slots::{Coding, Slot, Slots};
