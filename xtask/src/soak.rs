@@ -59,6 +59,7 @@ const RUST_TESTS: &[(Part, &str)] = &[
         "secured::quotas::rewriting_an_object_near_the_limit_is_never_refused_and_lists_nothing",
     ),
     (Part::Floods, "secured::tokens::tokens_with_large_claims_leave_little_in_memory"),
+    (Part::Models, "coding::searches::soak::"),
     (Part::Models, "register::scenarios::a_refused_retry_stays_refused"),
     (Part::Models, "register::scenarios::a_restart_takes_a_new_term"),
     (Part::Seeds, "checks::differential::tests::and_does_so_on_other_histories"),

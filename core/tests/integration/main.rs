@@ -4,6 +4,7 @@
 
 mod access;
 mod background;
+mod coding;
 mod conditions;
 mod events;
 mod hash_tree;
