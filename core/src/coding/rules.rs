@@ -38,7 +38,8 @@ pub struct LocalBody {
     pub claim: Claim,
     /// The record of its key, or of one of that key's side registers, names its upload.
     pub is_named: bool,
-    /// The key's record keeps a version whose copy is not here, and may be this body's.
+    /// The key's record keeps a version whose copy is not here, and may be this body's. The copy of an earlier version with the same
+    /// id, `null`, does not count as here.
     pub lacks_version: bool,
     /// The ballot of the key's record, or [`Ballot::ZERO`]. It is read together with `is_named`.
     pub key_ballot: Ballot,
@@ -49,8 +50,9 @@ pub struct LocalBody {
 pub enum Arrival {
     /// It is chosen.
     Install,
-    /// A proposal whose upload *and seal* a local record of the key names already. The seal is the op id of the put that brought
-    /// the body. The upload alone will not do: a client may complete it again after other replicas have deleted their shards.
+    /// A proposal whose upload *and seal* a local record of the key names already. The seal is the ballot at which a leader
+    /// decided the put that brought the body. Neither the upload nor the op id will do: a put may be tried again after other
+    /// replicas have deleted their shards.
     CarriedOn,
     /// Any other proposal, with its ballot's config.
     Proposal(ConfigVersion),
@@ -86,7 +88,7 @@ impl Replica {
     pub fn form(&self) -> Form {
         match &self.coding {
             Coding::On(slots) => slots.of(self.me).map_or(Form::Full, Form::Shard),
-            Coding::Off | Coding::Ending => Form::Full,
+            Coding::Off | Coding::Converting => Form::Full,
         }
     }
 
@@ -155,7 +157,8 @@ impl Replica {
         voters.iter().filter_map(|node| denial(*node)).any(|ballot| ballot >= renewed && is_chosen(ballot))
     }
 
-    /// Rule 5: whether a next replica has compared its keys with enough others, after each has promised the move's config.
+    /// Rule 5: whether a replica has compared its keys with enough others, after each has promised the config of the move or conversion.
+    /// It must then hold their newest records and its own as chosen ones.
     /// Any staying replica may hold a proposal that relies on the leaver's shard, and that a majority has never seen.
     pub fn has_compared_enough(&self, is_compared: impl Fn(NodeId) -> bool) -> bool {
         let is_known = |node: NodeId| node == self.me || is_compared(node);
@@ -165,7 +168,7 @@ impl Replica {
         has_majority && (self.coding == Coding::Off || staying.all(|node| is_known(*node)))
     }
 
-    /// Rule 5: whether a body lets this replica report that it has caught up, for the end of a move or of coding.
+    /// Rule 5: whether a body lets this replica report that it has caught up, for the end of a move or of a conversion.
     ///
     /// A key's registers are compared at different moments, so a body that moves between them can escape both comparisons. The
     /// other replicas carry it on without a poll, and would then rely on a shard that this one has never got.

@@ -7,16 +7,16 @@ use super::Code;
 use crate::ids::NodeId;
 use crate::placement::PartitionLayout;
 
-/// How a partition stores large bodies in one config. It changes only with the config, in this order and back to `Off`.
+/// How a partition stores large bodies in one config. It changes only with the config, and between `Off` and `On` only through `Converting`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Coding {
     /// Every replica has a full copy.
     Off,
     /// Replicas may rely on each other's shards.
     On(Slots),
-    /// Replicas restore their full copies, and keep their shards for the others. It ends once
-    /// [every voter has](super::Replica::has_caught_up), and no move is under way.
-    Ending,
+    /// Replicas store and restore full copies, but poll before they delete a file. It ends once every replica
+    /// [has caught up](super::Replica::has_caught_up) with all others, and no move is under way.
+    Converting,
 }
 
 /// A shard's number. The data shards come first.

@@ -5,7 +5,7 @@
 use holdfast_core::coding::{Form, Slot};
 
 use super::explore::replay;
-use super::layouts::Change::{self, BeginTurningOff, EndMove, Move, RollBack, TurnOff};
+use super::layouts::Change::{self, Convert, EndMove, Move, RollBack, TurnOff, TurnOn};
 use super::layouts::Nodes;
 use super::model::Step::{
     self, Accept, AcceptWithCopy, Answer, Compare, Decide, DeleteUnasked, Install, LearnConfig, NextConfig,
@@ -21,7 +21,7 @@ const NEWCOMER: usize = 6;
 const MOVE: &[Change] = &[Move(&[(0, 6)]), EndMove];
 /// The newcomer is given slot 0 first, and then slot 1.
 const SECOND_MOVE: &[Change] = &[Move(&[(0, 6)]), RollBack, Move(&[(1, 6)]), EndMove];
-const TURN_OFF: &[Change] = &[BeginTurningOff, TurnOff];
+const TURN_OFF: &[Change] = &[Convert, TurnOff];
 
 const THREE: Bounds = Bounds {
     code: "2+1",
@@ -193,27 +193,46 @@ fn holding_the_shard_of_a_move_that_was_rolled_back() {
 }
 
 #[test]
-fn shrinking_by_a_poll_from_before_coding_began_to_end() {
+fn shrinking_by_polls_from_before_a_conversion() {
     let steps = [
-        vec![Propose(Put, nodes(&[0, 1])), AcceptWithCopy(1, 1)],
+        vec![
+            Propose(Rewrite(Key), nodes(&[0, 1])),
+            AcceptWithCopy(0, 2),
+            AcceptWithCopy(1, 2),
+            AcceptWithCopy(2, 2),
+        ],
+        vec![Poll(0, Purpose::Shrink), Answer(1, 0), Answer(2, 0)],
         vec![Poll(1, Purpose::Shrink), Answer(0, 1), Answer(2, 1)],
-        all_restored(),
-        vec![Decide(1), NextConfig, LearnConfig(0), DeleteUnasked(0)],
+        converted(),
+        vec![Decide(0), Decide(1), NextConfig],
     ];
-    assert_loses(Mutant::PollOutlivesConfig, Bounds { changes: TURN_OFF, ..THREE }, &steps);
+    assert_loses(Mutant::PollOutlivesConfig, Bounds { changes: TURN_OFF, is_stored: true, ..THREE }, &steps);
 }
 
 #[test]
-fn deleting_without_a_poll_while_coding_ends() {
+fn deleting_without_a_poll_while_converting() {
     let steps = [half_written(&[0, 1], &[0, 2]), vec![NextConfig, LearnConfig(0), DeleteUnasked(0)]];
-    assert_loses(Mutant::DeleteWithoutPollWhileEnding, Bounds { changes: TURN_OFF, ..THREE }, &steps);
+    assert_loses(Mutant::DeleteWithoutPollWhileConverting, Bounds { changes: TURN_OFF, ..THREE }, &steps);
 }
 
 #[test]
 fn turning_coding_off_before_the_copies_are_restored() {
-    let steps =
-        [half_written(&[0, 1], &[0, 2]), all_restored(), vec![NextConfig, LearnConfig(0), DeleteUnasked(0)]];
-    assert_loses(Mutant::TurnOffWithShards, Bounds { changes: TURN_OFF, ..THREE }, &steps);
+    let bounds = Bounds { changes: TURN_OFF, is_stored: true, ..THREE };
+    assert_loses(Mutant::TurnOffWithShards, bounds, &[converted(), vec![NextConfig]]);
+}
+
+// Node 1 has dropped its copy for a delete that is never chosen, as it may without coding. Node 2 then installs the record with a shard.
+#[test]
+fn turning_coding_on_without_a_conversion() {
+    let steps = [
+        vec![Propose(Put, nodes(&[0, 1])), AcceptWithCopy(0, 1), AcceptWithCopy(1, 1), DeleteUnasked(2)],
+        vec![Propose(Write::Purge, nodes(&[0, 1])), Accept(1, 2), DeleteUnasked(1)],
+        vec![NextConfig, LearnConfig(2), Install(2, 1), Propose(Rewrite(Key), nodes(&[0, 2])), Accept(2, 3)],
+    ];
+    let at_once = Model::new(Bounds { changes: &[TurnOn], ..THREE }, None);
+    assert!(!at_once.is_decodable(&replay(&at_once, &steps.concat()).unwrap()));
+    let converting = Model::new(Bounds { changes: &[Convert, TurnOn], ..THREE }, None);
+    assert_eq!(replay(&converting, &steps.concat()), Err(Accept(2, 3)));
 }
 
 #[test]
@@ -288,9 +307,10 @@ fn returned_with(step: Step) -> Vec<Step> {
     [moves, caught_up(NEWCOMER, &[0, 2]), caught_up(0, &[2]), caught_up(2, &[0])].concat()
 }
 
-/// Coding begins to end, and all three replicas report.
-fn all_restored() -> Vec<Step> {
-    [NextConfig].into_iter().chain((0..3).flat_map(|node| [LearnConfig(node), Report(node)])).collect()
+/// A conversion begins, and all three replicas report.
+fn converted() -> Vec<Step> {
+    [vec![NextConfig, LearnConfig(0)], caught_up(0, &[1, 2]), caught_up(1, &[0, 2]), caught_up(2, &[0, 1])]
+        .concat()
 }
 
 fn nodes(nodes: &[usize]) -> Nodes {

@@ -20,9 +20,10 @@ pub(super) enum Change {
     /// Waits until all next replicas have caught up.
     EndMove,
     RollBack,
+    Convert,
+    /// Waits until all replicas have caught up.
     TurnOn,
-    BeginTurningOff,
-    /// Waits until all replicas have their full copies.
+    /// Waits until all replicas have caught up.
     TurnOff,
 }
 
@@ -40,12 +41,12 @@ pub(super) struct Config {
     pub(super) majorities: Vec<Nodes>,
 }
 
-/// The first replicas are the nodes from 0 on. Coding starts off if the first change turns it on.
+/// The first replicas are the nodes from 0 on. Coding starts off if the first changes turn it on.
 pub(super) fn configs(code: Code, changes: &[Change]) -> Vec<Config> {
     let replicas = Vec::from_iter((0..code.shards() as u8).map(id));
     let mut place = PartitionLayout { config: version(0), replicas, next: None };
-    let mut coding = match changes.first() {
-        Some(Change::TurnOn) => Coding::Off,
+    let mut coding = match changes {
+        [Change::TurnOn, ..] | [Change::Convert, Change::TurnOn, ..] => Coding::Off,
         _ => Coding::On(Slots::first(code, &place).unwrap()),
     };
     let mut configs = Vec::new();
@@ -62,7 +63,7 @@ pub(super) fn configs(code: Code, changes: &[Change]) -> Vec<Config> {
             Change::EndMove => place.replicas = place.next.take().unwrap(),
             Change::RollBack => place.next = None,
             Change::TurnOn => coding = Coding::On(Slots::first(code, &place).unwrap()),
-            Change::BeginTurningOff => coding = Coding::Ending,
+            Change::Convert => coding = Coding::Converting,
             Change::TurnOff => coding = Coding::Off,
         }
         if let Coding::On(slots) = &mut coding {
@@ -74,6 +75,15 @@ pub(super) fn configs(code: Code, changes: &[Change]) -> Vec<Config> {
 }
 
 impl Config {
+    /// Whether it ends only when all next replicas have caught up.
+    pub(super) fn awaits_reports(&self) -> bool {
+        match self.next {
+            Some(Change::EndMove) => true,
+            Some(Change::TurnOn | Change::TurnOff) => self.coding == Coding::Converting,
+            _ => false,
+        }
+    }
+
     fn new(place: &PartitionLayout, coding: &Coding, next: Option<Change>) -> Self {
         let quorum = Quorum::new(place);
         let replicas = Quorum::new(&PartitionLayout { next: None, ..place.clone() });

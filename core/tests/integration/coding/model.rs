@@ -183,9 +183,11 @@ impl Model {
 
     fn control(&self, state: &State, all: &mut Successors) {
         let config = self.newest_config(state);
-        let Some(change) = config.next else { return };
+        if config.next.is_none() {
+            return;
+        }
         let has_reported = |node: &_| state.nodes[index(*node)].has_reported;
-        if awaits_reports(change) && !config.place.goal().iter().all(has_reported) {
+        if config.awaits_reports() && !config.place.goal().iter().all(has_reported) {
             return;
         }
         let mut nodes = state.nodes.map(|node| Node { compared: [false; 2], has_reported: false, ..node });
@@ -320,13 +322,12 @@ impl Model {
         }
         let config = self.newest_config(state);
         let must_report = config.place.goal().contains(&id(node as u8)) && !own.has_reported;
-        if !config.next.is_some_and(awaits_reports) || !must_report {
+        if !config.awaits_reports() || !must_report {
             return;
         }
         let registers =
             [Register::Key, Register::Side].into_iter().take(1 + usize::from(self.bounds.has_versions));
-        let mut uncompared =
-            registers.filter(|it| config.quorum.is_moving() && !own.compared[*it as usize]).peekable();
+        let mut uncompared = registers.filter(|it| !own.compared[*it as usize]).peekable();
         if uncompared.peek().is_none() && self.rules(state, node).has_caught_up() {
             all.push((Step::Report(node), changed(state, node, |own| own.has_reported = true)));
         }
@@ -424,10 +425,6 @@ fn compared(state: &State, node: usize, register: Register, sources: Nodes) -> O
         closed.config = state.config;
     }
     Some(after)
-}
-
-fn awaits_reports(change: Change) -> bool {
-    matches!(change, Change::EndMove | Change::TurnOff)
 }
 
 fn changed(state: &State, node: usize, change: impl FnOnce(&mut Node)) -> State {

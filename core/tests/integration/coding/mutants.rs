@@ -26,7 +26,7 @@ pub(super) enum Mutant {
     CatchUpWithAnySlot,
     HoldAnySlot,
     PollOutlivesConfig,
-    DeleteWithoutPollWhileEnding,
+    DeleteWithoutPollWhileConverting,
     TurnOffWithShards,
 }
 
@@ -94,9 +94,9 @@ impl Rules<'_> {
     }
 
     pub(super) fn is_relied_on(&self) -> bool {
-        let is_ending = self.config().coding == Coding::Ending;
-        let is_skipped =
-            self.is(Mutant::DeleteWithoutPoll) || self.is(Mutant::DeleteWithoutPollWhileEnding) && is_ending;
+        let is_converting = self.config().coding == Coding::Converting;
+        let is_skipped = self.is(Mutant::DeleteWithoutPoll)
+            || self.is(Mutant::DeleteWithoutPollWhileConverting) && is_converting;
         self.replica().is_relied_on() && !is_skipped
     }
 

@@ -3,7 +3,7 @@
 use holdfast_core::coding::Code;
 
 use super::explore::{exhaust, walk};
-use super::layouts::Change::{self, BeginTurningOff, EndMove, Move, RollBack, TurnOff, TurnOn};
+use super::layouts::Change::{self, Convert, EndMove, Move, RollBack, TurnOff, TurnOn};
 use super::model::{Bounds, Model};
 use super::mutants::Mutant;
 
@@ -12,8 +12,10 @@ const ROLLED_BACK: &[Change] = &[Move(&[(0, 6)]), RollBack, Move(&[(1, 6)]), End
 const REDIRECTED: &[Change] = &[Move(&[(0, 6)]), Move(&[(1, 6)]), EndMove];
 const LEAVER_RETURNS: &[Change] = &[Move(&[(0, 6)]), EndMove, Move(&[(1, 0)]), EndMove];
 const TWO_LEAVERS: &[Change] = &[Move(&[(0, 6), (1, 7)]), EndMove];
-const TURN_OFF: &[Change] = &[BeginTurningOff, TurnOff];
-const THERE_AND_BACK: &[Change] = &[TurnOn, Move(&[(0, 6)]), BeginTurningOff, EndMove, TurnOff, TurnOn];
+const TURN_ON: &[Change] = &[Convert, TurnOn];
+const TURN_OFF: &[Change] = &[Convert, TurnOff];
+const THERE_AND_BACK: &[Change] =
+    &[Convert, TurnOn, Move(&[(0, 6)]), Convert, EndMove, TurnOff, Convert, TurnOn];
 
 const SMALL: Bounds = Bounds {
     code: "2+1",
@@ -46,7 +48,7 @@ fn a_body_moves() {
 
 #[test]
 fn coding_is_turned_on_and_off() {
-    assert_holds(Bounds { changes: &[TurnOn], ..SMALL });
+    assert_holds(Bounds { changes: TURN_ON, has_lag: false, ..SMALL });
     assert_holds(Bounds { changes: TURN_OFF, has_lag: false, ..SMALL });
 }
 
@@ -74,7 +76,7 @@ mod soak {
     fn larger_models_hold() {
         assert_holds(Bounds { proposals: 2, polls: 2, ..SMALL });
         assert_holds(Bounds { changes: MOVE, has_lag: false, ..SMALL });
-        assert_holds(Bounds { changes: &[TurnOn], proposals: 2, ..SMALL });
+        assert_holds(Bounds { changes: TURN_ON, ..SMALL });
         assert_holds(Bounds { changes: TURN_OFF, ..SMALL });
     }
 
@@ -95,9 +97,17 @@ fn assert_holds(bounds: Bounds) {
 fn assert_walks_hold(walks: u64) {
     for code in Code::ALL {
         let code = code.to_string().leak();
-        for changes in
-            [&[], MOVE, ROLLED_BACK, REDIRECTED, LEAVER_RETURNS, TWO_LEAVERS, TURN_OFF, THERE_AND_BACK]
-        {
+        for changes in [
+            &[],
+            MOVE,
+            ROLLED_BACK,
+            REDIRECTED,
+            LEAVER_RETURNS,
+            TWO_LEAVERS,
+            TURN_ON,
+            TURN_OFF,
+            THERE_AND_BACK,
+        ] {
             let mut has_ended = false;
             for is_stored in [false, true] {
                 let model = Model::new(Bounds { code, changes, is_stored, ..LARGE }, None);

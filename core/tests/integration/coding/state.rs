@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::coding::{Claim, Form, LocalBody};
+use holdfast_core::coding::{Claim, Coding, Form, LocalBody};
 use holdfast_core::term::{Ballot, Term};
 
 use super::layouts::{Config, NODES_MAX, Nodes, id, members, version};
@@ -98,12 +98,13 @@ impl State {
     /// The invariant: every majority of the replicas can rebuild the body, if its newest record of the key names or keeps it.
     /// So no acknowledged write is lost with a minority, and a leader can complete every half-written one.
     pub(super) fn is_decodable(&self, config: &Config, data_shards: usize) -> bool {
+        let reads_shards = config.coding != Coding::Off;
         config.majorities.iter().all(|&majority| {
             let files = || members(majority).filter_map(|node| self.nodes[node].file);
             let slot = |file| if let Form::Shard(slot) = file { Some(slot) } else { None };
             self.value(self.newest(config, Register::Key, majority)) == Value::Other
                 || files().any(|file| file == Form::Full)
-                || BTreeSet::from_iter(files().filter_map(slot)).len() >= data_shards
+                || reads_shards && BTreeSet::from_iter(files().filter_map(slot)).len() >= data_shards
         })
     }
 
