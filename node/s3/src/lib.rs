@@ -277,10 +277,8 @@ impl S3Port {
 fn slots(parts: &request::Parts) -> u32 {
     let is_buffered = parts.method == Method::POST && !is_form(&parts.method, &parts.headers)
         || parts.method == Method::PUT
-            && parts.uri.query().is_some_and(|query| {
-                form_urlencoded::parse(query.as_bytes())
-                    .any(|(name, _)| is_subresource(&name) && name != "uploadId" && name != "partNumber")
-            });
+            && parameters::without_signature(&parts.uri)
+                .any(|(name, _)| is_subresource(&name) && name != "uploadId" && name != "partNumber");
     if is_buffered { BUFFERED_SLOTS } else { 1 }
 }
 

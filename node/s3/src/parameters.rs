@@ -1,5 +1,7 @@
 //! A request's query, decoded once.
 
+use std::borrow::Cow;
+
 use http::Uri;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use s3s::{S3Result, s3_error};
@@ -43,4 +45,10 @@ impl Parameters {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (&**name, &**value))
     }
+}
+
+/// The parameters that may choose an operation. It spares decoding those of a presigned URL, which are most of its query.
+pub(crate) fn without_signature(uri: &Uri) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
+    let pairs = uri.query().unwrap_or_default().split('&');
+    pairs.filter(|pair| !pair.starts_with("X-Amz-")).flat_map(|pair| form_urlencoded::parse(pair.as_bytes()))
 }

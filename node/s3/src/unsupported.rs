@@ -90,7 +90,7 @@ pub(crate) fn check(api: &ObjectApi, operation: &str, uri: &Uri, headers: &Heade
     // s3s takes a request for a subresource that it does not know for one of these.
     let is_fallback =
         matches!(operation, "PutObject" | "CopyObject" | "DeleteObject" | "CreateBucket" | "DeleteBucket");
-    for (name, value) in form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
+    for (name, value) in crate::parameters::without_signature(uri) {
         if name == "versionId" {
             if !VERSIONED.contains(&operation) && value != "null" {
                 return Err(s3_error!(InvalidArgument, "this request takes no version id"));
