@@ -12,16 +12,17 @@ const WORSE_MARK = "**worse**";
 const FIGURES = [
   { title: "Per second", field: "per_second", isRate: true },
   { title: "Server CPU, µs per request or MiB", field: "cpu_us", isRate: false },
-  // The bytes written during gets belong to background work, and their ratios are noise.
-  { title: "KiB written per request or MiB, by all replicas", field: "written_kib", isRate: false, skipsGets: true },
+  // The bytes written during gets belong to background work. For small puts the kernel counts a whole folio at each sync, which
+  // is several times what reaches the device.
+  { title: "KiB written per request or MiB, by all replicas", field: "written_kib", isRate: false, skips: /^(get-|put-1k$)/ },
 ];
 
 /** Prints a table for each figure, with a row for each workload. Stores that were loaded `together` have no comparable rates. */
 export function printReport(bench, samples, { stores, hasBaseline, together }) {
   const units = new Map(samples.map(({ workload, unit }) => [workload, unit]));
-  for (const { title, field, isRate, skipsGets } of FIGURES.filter((figure) => !(together && figure.isRate))) {
+  for (const { title, field, isRate, skips } of FIGURES.filter((figure) => !(together && figure.isRate))) {
     for (const [workload, unit] of units) {
-      if (skipsGets && workload.startsWith("get-")) continue;
+      if (skips?.test(workload)) continue;
       const valuesOf = (target) => samples.filter((it) => it.target === target && it.workload === workload).map((it) => it[field]);
       const cells = (hasBaseline ? cellsAgainstBaseline : cellsAgainstPeers)(stores, { valuesOf, isRate });
       bench.printRow({ [title]: `${workload}, ${unit}`, ...Object.fromEntries(cells) });
