@@ -22,7 +22,7 @@ impl FeatureLevel {
     /// There are grants, links may be pinned or for folders and have keyed ids, and a key's versions record gaps and shared bodies.
     pub const PINS: Self = Self(4);
     /// The settings keep the base of a [mirror's merge](crate::mirror::merge), and a source keeps marks for its mirrors.
-    /// Links and grants can change their path, and grants their role.
+    /// Links and grants can change their path, and grants their role. A key's versions have the stamp of their `null` copy.
     pub const MERGE: Self = Self(5);
     /// The highest that this version supports.
     pub const SUPPORTED: Self = Self::MERGE;

@@ -94,6 +94,9 @@ impl Decider<'_> {
             }
             self.need(&versions, Some(Save::Current(Arc::new(current))), None, false)?;
             versions.kept.push(number);
+            if versions.null == Some(number) && self.level >= FeatureLevel::MERGE {
+                versions.null_stamp = Some(versions.revision);
+            }
         }
         let mut changed = Changed::new(Version(self.ballot), id);
         if dropped.is_some() {
@@ -287,6 +290,9 @@ impl Decider<'_> {
     fn with_same_current(&self, mut versions: Versions, changed: Changed) -> Next {
         let all = versions.all();
         versions.relations.retain(&all);
+        if !versions.null.is_some_and(|null| versions.kept.contains(null)) {
+            versions.null_stamp = None;
+        }
         debug_assert!(versions.next > versions.current, "no number is given twice");
         debug_assert!(versions.null.is_none_or(|null| all.contains(null)), "the null version exists");
         debug_assert!(

@@ -4,8 +4,8 @@ use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
-use super::{Numbers, Relations, VersionId};
-use crate::record::Record;
+use super::{Numbers, Relations, VersionId, stamp_of};
+use crate::record::{Object, Record};
 use crate::term::Ballot;
 
 /// The most ranges that removals may split a key's noncurrent versions into. It bounds a record's size to about 16 kB more.
@@ -24,6 +24,8 @@ pub struct Versions {
     pub kept: Numbers,
     /// The number whose id is `null`: `current`, or among `kept`.
     pub null: Option<u64>,
+    /// The stamp with which the `null` version was saved, while it is kept. `None` if that happened below feature level 5.
+    pub null_stamp: Option<Ballot>,
     /// The ballot that last changed the object or these fields. It never falls, also where the record loses this part.
     pub revision: Ballot,
     /// The last ballot that did more than add a version. `reshaped <= revision`.
@@ -67,6 +69,7 @@ impl Versions {
             current: 0,
             kept,
             null: None,
+            null_stamp: None,
             revision,
             reshaped,
             edit: None,
@@ -91,6 +94,13 @@ impl Versions {
             VersionId::Numbered { number, .. } => number,
         };
         (self.id_of(number) == id && (number == self.current || self.kept.contains(number))).then_some(number)
+    }
+
+    /// Whether `copy` is of the kept version `number`. A lagging replica may still have that of an earlier `null` version, with the
+    /// same id and number.
+    pub fn is_copy_of(&self, number: u64, copy: &Object) -> bool {
+        let id = self.id_of(number);
+        VersionId::of(copy) == id && (id != VersionId::Null || stamp_of(copy) >= self.null_stamp)
     }
 
     /// Whether the key's first write is among them. A null version may have replaced earlier ones.

@@ -1,10 +1,11 @@
 //! Finds the side register on this replica that names an upload. The file's owner stays the key, whichever version it is of.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::limit::Limit;
-use holdfast_core::versions::VersionId;
+use holdfast_core::versions::Versions;
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
 use parking_lot::Mutex;
@@ -64,14 +65,16 @@ impl KeptBodies {
     pub(crate) async fn lacks_version(&self, owner: &ObjectName) -> Result<bool, StoreError> {
         let held = self.store.read_aside(owner, false).await?;
         let Some(versions) = held.and_then(|(_, record)| record.versions) else { return Ok(false) };
+        let versions = Arc::<Versions>::from(versions);
         let numbers = Vec::from_iter(versions.kept.iter().rev());
         for page in numbers.chunks(PAGE_ROWS.get()) {
-            let sides =
-                Vec::from_iter(page.iter().map(|number| (owner.side(*number), versions.id_of(*number))));
+            let sides = Vec::from_iter(page.iter().map(|number| (owner.side(*number), *number)));
+            let versions = versions.clone();
             let lacks_any = move |store: &Store| -> Result<bool, StoreError> {
-                for (side, id) in &sides {
+                for (side, number) in &sides {
                     let held = store.read(side, false)?;
-                    if held.and_then(|(_, copy)| copy.object().map(VersionId::of)) != Some(*id) {
+                    let copy = held.as_ref().and_then(|(_, record)| record.object());
+                    if !copy.is_some_and(|copy| versions.is_copy_of(*number, copy)) {
                         return Ok(true);
                     }
                 }

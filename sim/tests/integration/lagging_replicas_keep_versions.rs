@@ -71,6 +71,14 @@ scenario!(a_null_version_survives_a_missed_change_of_its_number, options(), |wor
     );
 });
 
+scenario!(a_small_null_version_is_not_mistaken_for_an_earlier_one, options(), |world| {
+    renumber_beside_an_earlier_null_copy(world, SMALL_BYTES);
+});
+
+scenario!(a_large_null_version_is_not_mistaken_for_an_earlier_one, options(), |world| {
+    renumber_beside_an_earlier_null_copy(world, LARGE_BYTES);
+});
+
 scenario!(a_replica_that_keeps_up_sets_nothing_aside, options(), |world| {
     put_version(world, SMALL_BYTES);
     for missed in [Missed::Overwrite, Missed::Delete, Missed::Undelete] {
@@ -88,10 +96,45 @@ fn lose_the_other_copies(world: &mut World, missed: Missed, bytes: usize) {
     miss_and_lose_the_other_copies(world, &[missed], id, bytes);
 }
 
+/// n1 gets a new `null` version, but not the collection of the earlier one's copy at number 0. It then misses that the new one
+/// becomes number 0.
+fn renumber_beside_an_earlier_null_copy(world: &mut World, bytes: usize) {
+    world.wait_whole();
+    put(world, 10);
+    let second = put_version(world, 20);
+    configure(world, "versioning = \"suspended\"");
+    world.wait_whole();
+    world.kill("n1");
+    world.call("c0", async move |client| {
+        client.only("n0").put(BUCKET, KEY, vec![FILL; bytes], PutOptions::default()).await.unwrap();
+    });
+    world.run_for(Duration::from_secs(30));
+    world.kill("n2");
+    world.restart("n1");
+    world.call("c0", async |client| client.only("n0").get(BUCKET, KEY, GetOptions::default()).await.unwrap());
+    world.kill("n1");
+    world.restart("n2");
+    world.run_for(Duration::from_secs(10));
+
+    configure(world, "versioning = true");
+    change(world, Missed::Delete);
+    world.call("c0", async move |client| {
+        client.only("n0").purge(BUCKET, KEY, Purge::Version(&second), Default::default()).await.unwrap();
+    });
+    change(world, Missed::Undelete);
+    change(world, Missed::Overwrite);
+    catch_up_with_the_last_copy(world, "null".to_owned(), bytes);
+}
+
 fn miss_and_lose_the_other_copies(world: &mut World, missed: &[Missed], id: String, bytes: usize) {
     world.wait_whole();
     world.kill("n1");
     missed.iter().for_each(|missed| change(world, *missed));
+    catch_up_with_the_last_copy(world, id, bytes);
+}
+
+/// Begins while n1 is down.
+fn catch_up_with_the_last_copy(world: &mut World, id: String, bytes: usize) {
     world.run_for(Duration::from_secs(30));
     world.kill("n2");
     world.ask_to_stop("n0");
