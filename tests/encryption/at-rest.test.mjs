@@ -10,7 +10,7 @@ import { blake3 } from "../../client-wasm/js/node_modules/@noble/hashes/blake3.j
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB, Server, startServers, stopAll } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
-import { partLinks, untilInShards, uploadFiles } from "../harness/upload-files.mjs";
+import { partLinks, untilInBins, uploadFiles } from "../harness/upload-files.mjs";
 import { until, untilServing } from "../harness/wait.mjs";
 import { digest } from "../s3/harness/wire.mjs";
 import { Balancer } from "./balancer.mjs";
@@ -19,7 +19,7 @@ import { assertPlanted, attempt, BODIES, BUCKET, convert, files, fingerprint, KE
 const SSE = "x-amz-server-side-encryption";
 const largeFiles = (folder) => uploadFiles(folder).filter((path) => Math.floor(statSync(path, { throwIfNoEntry: false })?.size / MIB) === 1);
 const largeFile = (folder) => largeFiles(folder)[0];
-/** By name, because a node moves the links into their shard. */
+/** By name, because a node moves the links into their bin. */
 const fingerprintLinks = (folder) => Object.fromEntries(partLinks(folder).map((path) => [basename(path), digest("sha1", readFileSync(path))]));
 
 test("a killed node's folder", async (t) => {
@@ -118,7 +118,7 @@ test("a cluster is converted under load, and then repairs corruption", async (t)
   await (await Server.create(scope, "node-1")).assertRefusesToStart(/was converted/);
 
   const victim = nodes.find(({ folder }) => partLinks(folder).length > 0);
-  const paths = [...(await untilInShards(victim.folder, largeFiles)), ...(await untilInShards(victim.folder, partLinks))];
+  const paths = [...(await untilInBins(victim.folder, largeFiles)), ...(await untilInBins(victim.folder, partLinks))];
   const starts = () => paths.map((path) => readFileSync(path).toString("hex", 0, 64)).join();
   const intact = starts();
   for (const path of paths) writeFileSync(path, "corrupt", { flag: "r+" });

@@ -9,7 +9,7 @@ import { Issuer } from "../harness/issuer.mjs";
 import { enterNetworkNamespace } from "../harness/network-namespace.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, MIB, USER_RULES } from "../harness/server.mjs";
-import { untilInShards } from "../harness/upload-files.mjs";
+import { untilInBins } from "../harness/upload-files.mjs";
 import { until, within } from "../harness/wait.mjs";
 import { encode, frame } from "../limits/protobuf.mjs";
 import { Costs } from "./costs.mjs";
@@ -63,7 +63,7 @@ for (const name of bench.options.dimensions) {
 async function measureFiles(scope, count) {
   const [machine] = await startMachines(scope, { count: 1 });
   await forEachNumber(count, (number) => machine.put(`files/${number}`, LARGE_BYTES), 4);
-  assert.equal((await untilInShards(machine.folders[0])).length, count);
+  assert.equal((await untilInBins(machine.folders[0])).length, count);
   const start = await costs.ofStart(scope, machine);
   await forEachNumber(count, (number) => machine.assertHolds(`files/${number}`, LARGE_BYTES), 4);
   return { "A start": start };

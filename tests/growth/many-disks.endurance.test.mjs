@@ -26,7 +26,7 @@ const PARTITIONS = 1024;
 const OUT_AFTER_S = 30;
 /** The disks hold little, so only `direct-repair-s=0` gives the repair that full ones get. */
 const FLAGS = ["--direct-repair-s=0", `--out-after-s=${OUT_AFTER_S}`, "--join-delay-s=1", "--reserve=16Mi"];
-/** Until large objects are in their shards, and the last checkpoint is written. */
+/** Until large objects are in their bins, and the last checkpoint is written. */
 const SETTLE_MS = 15_000;
 const STEADY_S = 30;
 const STEP_TIMEOUT_MS = 600_000;

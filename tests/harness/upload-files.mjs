@@ -1,4 +1,4 @@
-// Finds the files of large objects in a data folder. A running node moves each into a shard, about 10 s after a record names it.
+// Finds the files of large objects in a data folder. A running node moves each into a bin, about 10 s after a record names it.
 
 import { readdirSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
@@ -6,7 +6,7 @@ import { basename, dirname, join } from "node:path";
 import { until } from "./wait.mjs";
 
 const FLAT_DIRECTORIES = ["incoming", "uploads", "joined"];
-const SHARDS_DIRECTORY = "bodies";
+const BINS_DIRECTORY = "bodies";
 
 /** The paths of a folder's plain files and manifests, one for each name. */
 export const uploadFiles = (folder) => firstPaths(folder).filter((path) => isUploadFile(basename(path)));
@@ -17,14 +17,14 @@ export const partLinks = (folder) => firstPaths(folder).filter((path) => isPartL
 /** Whether `name` is that of a plain file, `ID`, or of a manifest, `ID.joined`. */
 export const isUploadFile = (name) => !name.includes(".") || name.endsWith(".joined");
 
-export const isInShard = (path) => basename(dirname(dirname(path))) === SHARDS_DIRECTORY;
+export const isInBin = (path) => basename(dirname(dirname(path))) === BINS_DIRECTORY;
 
-/** Waits until `list` finds some files, all of them in their shards. Resolves to their paths, which no longer change. */
-export async function untilInShards(folder, list = firstPaths) {
+/** Waits until `list` finds some files, all of them in their bins. Resolves to their paths, which no longer change. */
+export async function untilInBins(folder, list = firstPaths) {
   let paths;
-  await until(`the files of ${folder} are in their shards`, () => {
+  await until(`the files of ${folder} are in their bins`, () => {
     paths = list(folder);
-    return paths.length > 0 && paths.every(isInShard);
+    return paths.length > 0 && paths.every(isInBin);
   });
   return paths;
 }
@@ -35,7 +35,7 @@ export async function untilInShards(folder, list = firstPaths) {
  */
 export function* walkUploadPaths(folder) {
   for (const directory of FLAT_DIRECTORIES) yield* entries(join(folder, directory));
-  for (const shard of entries(join(folder, SHARDS_DIRECTORY))) yield* entries(shard);
+  for (const bin of entries(join(folder, BINS_DIRECTORY))) yield* entries(bin);
 }
 
 /** A link is named `PART.ID`. `ID.ID` is a manifest that is being written or removed. */

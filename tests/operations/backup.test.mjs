@@ -14,7 +14,7 @@ import { freePort } from "../harness/ports.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB, Server, USER_RULES } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
-import { untilInShards } from "../harness/upload-files.mjs";
+import { untilInBins } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { Wire } from "../s3/harness/wire.mjs";
 
@@ -207,7 +207,7 @@ test("a large object that is corrupt on every replica is named, and the rest is 
   const server = await Server.start(Scope.of(t), "node");
   await server.put("b/large", randomBytes(2 * MIB));
   await server.put("b/small", "small");
-  const [file] = await untilInShards(server.folder);
+  const [file] = await untilInBins(server.folder);
   writeFileSync(file, readFileSync(file).map((byte, at) => (at === 500_000 ? byte ^ 1 : byte)), { flag: "r+" });
   assertFails(await server.cli.attempt("cp", "b/large", "b/copy"), /integrity/);
   assertFails(await server.cli.attempt("backup", "backup"), /b\/large: integrity/);

@@ -8,7 +8,7 @@ import { describe, test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
 import { MIB, Server } from "../harness/server.mjs";
-import { untilInShards } from "../harness/upload-files.mjs";
+import { untilInBins } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { assertDeletesFreeSpace, fill, remove, RESERVE_BYTES, startOnSmallDisk, tryPut } from "./full-node.mjs";
 import { enterMountNamespace, mountDisk, mountOnItself, takeLastInode } from "./small-disk.mjs";
@@ -61,7 +61,7 @@ describe("full disks", { concurrency: true }, () => {
 
   test("without hard links, a completion that fills the disk frees its copy, and can be repeated", async (t) => {
     const { server, disk, complete, assertCompletes } = await uploadOnSmallDisk(t);
-    await untilInShards(server.folder);
+    await untilInBins(server.folder);
     mountOnItself(server.scope, join(server.folder, "incoming"));
     assert.match(await complete(), /InsufficientCapacity/);
     await server.untilLogged(({ message }) => /cannot hard-link a part/.test(message));

@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, forEachNumber, MIB, startAll, startServers, stopAll } from "../harness/server.mjs";
-import { untilInShards } from "../harness/upload-files.mjs";
+import { untilInBins } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 
 // A page has 4,096 keys, so about ten keys of the corrupt objects' partitions are on the second.
@@ -42,7 +42,7 @@ test("corrupt objects are named, a new disk gets all others, and cluster lost en
   for (const key of BAD_KEYS) await first.put(`b/${key}`, key === BAD_KEYS[1] ? small : randomBytes(MIB + 1));
   await forEachNumber(GOOD_OBJECTS, (number) => first.put(`b/good/${number}`, "x"), 64);
   await first.cli.run("cluster", "wait", "--timeout=3m");
-  const largeFiles = [...(await untilInShards(first.folder)), ...(await untilInShards(second.folder))];
+  const largeFiles = [...(await untilInBins(first.folder)), ...(await untilInBins(second.folder))];
 
   await stopAll(servers);
   corrupt(largeFiles);

@@ -46,7 +46,7 @@ test("crashes", async (t) => {
       await node.start();
       const upload = await uploadParts(second, { Bucket, Key: `during-${attempt++}` }, parts);
       await cluster.cli.untilHealthy();
-      // The next file to appear is the object's. The known ones only leave for their shards.
+      // The next file to appear is the object's. The known ones only leave for their bins.
       const known = uploadFiles(cluster.path("node-2")).map((path) => basename(path));
       const watcher = watch(cluster.path("node-2/incoming"), (_, name) => isUploadFile(name) && !known.includes(name) && node.signal("SIGKILL"));
       t.after(() => watcher.close());

@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { partLinks, untilInShards, uploadFiles, walkUploadPaths } from "../harness/upload-files.mjs";
+import { partLinks, untilInBins, uploadFiles, walkUploadPaths } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { Cluster } from "./harness/cluster.mjs";
 import { assertBytes, MIB, uploadParts } from "./harness/objects.mjs";
@@ -42,7 +42,7 @@ test("joined parts", async (t) => {
   });
 
   await t.test("are repaired by a scrub", async () => {
-    for (const node of joined) await untilInShards(node.folder, partLinks);
+    for (const node of joined) await untilInBins(node.folder, partLinks);
     const linkOf = (node, part) => partLinks(node.folder).find((path) => readFileSync(path).subarray(0, part.length).equals(part));
     rmSync(linkOf(joined[0], PARTS[1]));
     writeFileSync(linkOf(joined[1], PARTS[0]), "corrupt", { flag: "r+" });

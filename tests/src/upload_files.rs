@@ -9,8 +9,8 @@ pub fn all(data: &Path) -> Vec<PathBuf> {
     let mut by_name = BTreeMap::new();
     // In the order of a move, so that none is missed.
     let flat = unmoved(data);
-    let sharded = entries(&data.join("bodies")).into_iter().flat_map(|shard| entries(&shard));
-    for path in flat.into_iter().chain(sharded) {
+    let binned = entries(&data.join("bodies")).into_iter().flat_map(|bin| entries(&bin));
+    for path in flat.into_iter().chain(binned) {
         by_name.insert(path.file_name().map(ToOwned::to_owned), path);
     }
     by_name.into_values().collect()

@@ -37,7 +37,7 @@ impl Finder<'_> {
     /// Takes up the unfinished uploads whose owners the last process has stored.
     pub(crate) async fn find_owned(&self, owners: &BTreeMap<UploadId, Owned>) {
         let named = self.examine(owners.keys().copied().collect(), Origin::Restart(owners)).await;
-        self.blobs.queue_for_shards(named);
+        self.blobs.queue_for_bins(named);
     }
 
     /// Finds what else the last process has left, apart from the legacy directory.
@@ -47,15 +47,15 @@ impl Finder<'_> {
         let mut walk = blobs.files.walk(Area::Incoming);
         while !walk.is_done() {
             let ids = self.next_uploads(&mut walk).await;
-            blobs.queue_for_shards(self.examine(ids, origin).await);
+            blobs.queue_for_bins(self.examine(ids, origin).await);
         }
         let released = blobs.store.ask_aside(Store::released_uploads).await.flatten();
         let released = released.inspect_err(|error| {
             tracing::warn!(%error, "cannot read which files were deleted; the scrub will find them");
         });
         for id in released.unwrap_or_default() {
-            // Outside the shards, the id may be that of a newer upload.
-            if blobs.files.is_outside_shard(id).await == Ok(true) {
+            // Outside the bins, the id may be that of a newer upload.
+            if blobs.files.is_outside_bin(id).await == Ok(true) {
                 for named in self.examine(vec![id], origin).await {
                     blobs.settle_release(named);
                 }

@@ -3,10 +3,11 @@
 //! Each module uses only those after it: `replicator` asks a quorum, `server` answers
 //! as one replica, `repair` replaces damaged chunks, `salvage` copies bodies without their unrecoverable chunks,
 //! `displaced` keeps small bodies for a lagging replica, `sealer` makes uploads durable, `fetcher` reads from peers,
-//! `sharder` moves named files out of the way, `finder` finds unnamed ones, and `local` knows which files are still needed.
+//! `binner` moves named files out of the way, `finder` finds unnamed ones, and `local` knows which files are still needed.
 
 mod aborted;
 mod asking;
+mod binner;
 mod displaced;
 mod fetcher;
 mod finder;
@@ -18,7 +19,6 @@ mod replicator;
 mod salvage;
 mod sealer;
 mod server;
-mod sharder;
 mod unnamed;
 
 use std::io;
@@ -38,10 +38,10 @@ use node_storage::uploads::Uploads;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{OwnedRwLockWriteGuard, Semaphore, oneshot};
 
+use crate::binner::Binner;
 use crate::fetcher::ChunkFetcher;
 use crate::sealer::Sealer;
 use crate::server::{Asker, BlobServer};
-use crate::sharder::Sharder;
 
 pub use displaced::DisplacedBodies;
 pub use fetcher::NotFetched;
@@ -136,9 +136,9 @@ impl Blobs {
     pub fn start(&self, workers: &mut Workers) {
         workers.start("upload-cleanup", self.local.clone().sweep());
         workers.spawn(self.local.clone().follow_unnamed());
-        let sharder = Arc::new(Sharder { cluster: self.sealer.cluster.clone(), blobs: self.local.clone() });
-        workers.start("file-sharding", sharder.clone().run());
-        workers.spawn(sharder.migrate());
+        let binner = Arc::new(Binner { cluster: self.sealer.cluster.clone(), blobs: self.local.clone() });
+        workers.start("file-binning", binner.clone().run());
+        workers.spawn(binner.migrate());
         workers.start("chunk-repair", self.repair.clone().run());
     }
 

@@ -34,9 +34,9 @@ const IDLE_FOR: Period = Period::of_seconds("idle upload file", 600, 5);
 const IDLE_IN_THE_WAY_FOR: Duration = Duration::from_secs(5);
 /// How often it is looked whether some are to go.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
-/// Named files wait so long, and then move into their shards together.
-const SHARD_AFTER: Period = Period::of_seconds("move into shards", 10, 1);
-/// Removals that share the syncs of their shards.
+/// Named files wait so long, and then move into their bins together.
+const BIN_AFTER: Period = Period::of_seconds("move into bins", 10, 1);
+/// Removals that share the syncs of their bins.
 const REMOVALS_AT_ONCE: Limit = Limit::new("files removed at once", 4096, 2);
 /// Claims that nobody has any more are forgotten when there are so many.
 const CLAIMS_KEPT: Limit = Limit::new("unused claims", 64, 1);
@@ -52,11 +52,11 @@ pub struct LocalBlobs {
     pub(crate) unnamed: Mutex<Unnamed>,
     /// Ticks while there are some.
     pulse: Arc<Pulse>,
-    /// The named uploads that may be outside their shards.
-    unsharded: Mutex<BTreeSet<UploadId>>,
+    /// The named uploads that may be outside their bins.
+    unbinned: Mutex<BTreeSet<UploadId>>,
     /// Ticks while there are some.
-    shard_pulse: Pulse,
-    /// Held for a batch of moves into shards, so that no file is in two batches.
+    bin_pulse: Pulse,
+    /// Held for a batch of moves into bins, so that no file is in two batches.
     pub(crate) moving: tokio::sync::Mutex<()>,
     /// Set once the stored owners of unfinished uploads are known again.
     started: SetOnce<()>,
@@ -76,8 +76,8 @@ impl LocalBlobs {
             store,
             env,
             pulse,
-            unsharded: Mutex::default(),
-            shard_pulse: Pulse::new(SHARD_AFTER.get()),
+            unbinned: Mutex::default(),
+            bin_pulse: Pulse::new(BIN_AFTER.get()),
             moving: tokio::sync::Mutex::default(),
             started: SetOnce::new(),
             claims: Mutex::default(),
@@ -220,7 +220,7 @@ impl LocalBlobs {
             return self.on_unnamed(vec![body.upload]);
         }
         self.settle_release(body.upload);
-        self.queue_for_shards(vec![body.upload]);
+        self.queue_for_bins(vec![body.upload]);
     }
 
     /// An upload is named, or durably gone. The next start need not look at it, unless it has lost a record again.
@@ -231,17 +231,17 @@ impl LocalBlobs {
     }
 
     /// These uploads are named. Below feature level 5 they stay, and the migration finds them.
-    pub(crate) fn queue_for_shards(&self, ids: Vec<UploadId>) {
-        if !ids.is_empty() && self.files.is_sharded() {
-            self.unsharded.lock().extend(ids);
-            self.shard_pulse.start();
+    pub(crate) fn queue_for_bins(&self, ids: Vec<UploadId>) {
+        if !ids.is_empty() && self.files.is_binned() {
+            self.unbinned.lock().extend(ids);
+            self.bin_pulse.start();
         }
     }
 
-    /// Waits for the next uploads to move into their shards. For one caller.
-    pub(crate) async fn next_for_shards(&self) -> Vec<UploadId> {
-        self.shard_pulse.tick().await;
-        std::mem::take(&mut *self.unsharded.lock()).into_iter().collect()
+    /// Waits for the next uploads to move into their bins. For one caller.
+    pub(crate) async fn next_for_bins(&self) -> Vec<UploadId> {
+        self.bin_pulse.tick().await;
+        std::mem::take(&mut *self.unbinned.lock()).into_iter().collect()
     }
 
     /// An upload that no record names was found on the disk, and stays for `time`.
@@ -287,7 +287,7 @@ impl LocalBlobs {
     /// Looks at every file, after records were lost: nobody knows which files those have named.
     pub async fn find_unnamed(&self) {
         self.until_started().await;
-        for area in [Area::Incoming, Area::Legacy, Area::Shards] {
+        for area in [Area::Incoming, Area::Legacy, Area::Bins] {
             Finder { blobs: self }.find_orphans(area, &|_| true).await;
         }
     }
@@ -297,10 +297,10 @@ impl LocalBlobs {
         self.files.verifier(body).await
     }
 
-    /// Looks through the shards for files that no record names, among those for which `is_doubtful` holds.
+    /// Looks through the bins for files that no record names, among those for which `is_doubtful` holds.
     pub async fn find_orphans(&self, is_doubtful: &(dyn Fn(UploadId) -> bool + Sync)) {
         self.until_started().await;
-        Finder { blobs: self }.find_orphans(Area::Shards, is_doubtful).await;
+        Finder { blobs: self }.find_orphans(Area::Bins, is_doubtful).await;
     }
 
     /// Whether a version of its owner names an upload. Also when that cannot be read.
@@ -347,7 +347,7 @@ impl LocalBlobs {
         if self.is_named(id, footer.as_ref()).await {
             self.files.on_named(id);
             self.settle_release(id);
-            self.queue_for_shards(vec![id]);
+            self.queue_for_bins(vec![id]);
             return false;
         }
         // A record that names it may be on its way, and the other replicas' copies may be corrupt.

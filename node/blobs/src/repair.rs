@@ -363,8 +363,8 @@ impl BlobRepair {
                 .iter()
                 .map(|((upload, index), chunk)| {
                     let ObjectName { bucket, key } = &chunk.body.name;
-                    // Only a folder with shards is never read by an older release.
-                    if self.blobs.files.is_sharded() {
+                    // Only a folder with bins is never read by an older release.
+                    if self.blobs.files.is_binned() {
                         serde_json::json!([bucket.as_str(), key.as_str(), index, upload.to_string()])
                     } else {
                         serde_json::json!([bucket.as_str(), key.as_str(), index])

@@ -8,7 +8,7 @@ use sim::{World, WorldOptions, scenario};
 const LARGE_BYTES: usize = (1 << 20) + 1;
 /// No scrub begins within a test.
 const EXPIRY: Duration = Duration::from_secs(86_400);
-const SHARDED_WITHIN: Duration = Duration::from_secs(15);
+const BINNED_WITHIN: Duration = Duration::from_secs(15);
 
 fn options(upload_expiry: Duration) -> WorldOptions {
     WorldOptions { nodes: 1, upload_expiry, checkpoint_log: 64 << 20, ..WorldOptions::default() }
@@ -20,7 +20,7 @@ fn put(world: &mut World, numbers: std::ops::Range<usize>) {
             client.put(&format!("key-{number}"), Condition::Always, LARGE_BYTES).await.unwrap();
         }
     });
-    world.run_for(SHARDED_WITHIN);
+    world.run_for(BINNED_WITHIN);
     let files = world.disk("n0").upload_files();
     assert!(files.values().all(|path| path.starts_with("bodies/")), "{files:?}");
 }
@@ -57,7 +57,7 @@ scenario!(a_start_opens_and_lists_as_much_with_1000_keys_as_with_100, options(EX
                 client.raw().put("small", &number.to_string(), "", Default::default()).await.unwrap();
             }
         });
-        world.run_for(SHARDED_WITHIN);
+        world.run_for(BINNED_WITHIN);
         lookups_of_a_start(world);
         lookups_of_a_start(world)
     });

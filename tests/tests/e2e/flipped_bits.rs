@@ -49,7 +49,7 @@ fn flipped_bits_are_never_served_and_all_are_mended() {
     scrub(&cluster);
     for damaged in 0..3 {
         let data = cluster.nodes[damaged].options().data.clone();
-        let uploads = sharded_files(&data);
+        let uploads = binned_files(&data);
         cluster.nodes[damaged].kill().unwrap();
         let before: Vec<_> = uploads.iter().map(|path| fs::read(path).unwrap()).collect();
         for _ in 0..flips_in_records {
@@ -106,7 +106,7 @@ fn a_scrub_that_is_asked_for_finds_and_mends_what_the_status_cannot_know() {
 
     // That has had every record checkpointed.
     let data = cluster.nodes[1].options().data.clone();
-    let (records, file) = (bodies(&data), sharded_files(&data).remove(0));
+    let (records, file) = (bodies(&data), binned_files(&data).remove(0));
     let whole = fs::read(&file).unwrap();
     flip_at(&file, 2 << 20, 1);
     let at = fs::read(&records).unwrap().windows(60).position(|there| small.starts_with(there)).unwrap();
@@ -155,7 +155,7 @@ fn each_flipped_bit_of_a_large_object_is_found_by_itself() {
     };
     let mut objects: Vec<_> = (0..OBJECTS).map(put).collect();
     for (node, path, _) in &mut objects {
-        let files = sharded_files(&node.options().data);
+        let files = binned_files(&node.options().data);
         *path = files.into_iter().find(|file| file.file_name() == path.file_name()).unwrap();
     }
     let (rounds, mut seed) = (scale::rounds(2, 50) as usize, 5);
@@ -310,8 +310,8 @@ fn bodies(data: &Path) -> PathBuf {
 }
 
 /// The files of large objects, once their paths no longer change.
-fn sharded_files(data: &Path) -> Vec<PathBuf> {
-    wait_for("the files are in their shards", || upload_files::unmoved(data).is_empty().then_some(()));
+fn binned_files(data: &Path) -> Vec<PathBuf> {
+    wait_for("the files are in their bins", || upload_files::unmoved(data).is_empty().then_some(()));
     upload_files::all(data)
 }
 

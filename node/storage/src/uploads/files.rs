@@ -55,7 +55,7 @@ pub(super) fn remove(places: &Places, id: UploadId) -> Result<(), UploadError> {
 }
 
 /// Removes the files of an upload from one place. A manifest is renamed first and removed last, so that an interrupted removal
-/// can be repeated without listing a shard.
+/// can be repeated without listing a bin.
 pub(super) fn remove_from(places: &Places, place: Place, id: UploadId) -> Result<(), UploadError> {
     let disk = &*places.disk;
     if_found(disk.remove(&place.file(id)))?;
@@ -156,12 +156,12 @@ impl Joined {
         Ok(Extents::read(&*manifest).ok_or(UploadError::Damaged(0))?.parts().collect())
     }
 
-    /// A reader follows an upload that has moved into its shard since it was opened. No upload moves while it is written.
+    /// A reader follows an upload that has moved into its bin since it was opened. No upload moves while it is written.
     fn open_link(&self, part: UploadId, writes: bool) -> io::Result<Box<dyn DiskFile>> {
         let open = |place: Place| self.places.disk.open(&place.link(part, self.id), writes);
         match if_found(open(self.place))? {
             Some(link) => Ok(link),
-            None => open(self.places.shard_of(self.id)),
+            None => open(self.places.bin_of(self.id)),
         }
     }
 

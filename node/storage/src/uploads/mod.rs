@@ -8,6 +8,7 @@
 //! What was not sealed when the process ended is hashed anew when somebody asks for it: nothing but the bytes
 //! themselves says which of them a loss of power has left.
 
+mod bins;
 mod contents;
 mod error;
 mod extents;
@@ -19,7 +20,6 @@ mod joined_tree;
 mod kept_hashes;
 mod places;
 mod seal;
-mod shards;
 mod stored;
 mod syncs;
 mod verifier;
@@ -40,19 +40,19 @@ use tokio::sync::{OnceCell, Semaphore, oneshot};
 
 use crate::checksums::Checksums;
 use crate::disk::is_out_of_files;
+use bins::Bins;
 use contents::Contents;
 use folder::Folder;
 use kept_hashes::KeptHashes;
 use places::Places;
-use shards::Shards;
 use stored::{read_proved, read_range, whole_body};
 use syncs::Syncs;
 
 pub use crate::large_body::{LargeBody, Proved};
+pub use bins::{Linked, Linking};
 pub use error::UploadError;
 pub use footer::Footer;
 pub use join::Part;
-pub use shards::{Linked, Linking};
 pub use verifier::Verifier;
 pub use walk::{Area, Links, Page, Walk};
 
@@ -67,7 +67,7 @@ const TURNS: usize = 8;
 #[derive(Clone)]
 pub struct Uploads {
     places: Arc<Places>,
-    shards: Arc<Shards>,
+    bins: Arc<Bins>,
     blocking: Blocking,
     turns: Arc<Semaphore>,
     /// See [`syncs`].
@@ -103,7 +103,7 @@ impl Uploads {
     pub fn open(env: &Env) -> io::Result<Self> {
         Ok(Self {
             places: Arc::new(Places::open(env.disk.clone())?),
-            shards: Arc::default(),
+            bins: Arc::default(),
             blocking: env.blocking,
             turns: Arc::new(Semaphore::new(TURNS)),
             early_turn: Arc::new(Semaphore::new(1)),
@@ -339,7 +339,7 @@ impl Uploads {
     /// Gives its space back. Whoever reads it now reads on, where the system allows it. Nobody writes to it meanwhile.
     pub async fn remove(&self, id: UploadId) -> Result<(), UploadError> {
         let places = self.places.clone();
-        self.shards.linked.lock().remove(&id);
+        self.bins.linked.lock().remove(&id);
         self.part_hashes.lock().remove(id);
         self.perform(move || files::remove(&places, id)).await?;
         // Not before: whoever came in between has opened what is gone now.

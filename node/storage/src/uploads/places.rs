@@ -1,7 +1,7 @@
 //! The directories in which an upload's files can be, and the order in which they pass through them.
 //!
 //! A file is created in one flat directory, where new files share a directory sync. Once a record names it, it moves to one of
-//! the shards, which no start reads. A cluster below feature level 5 creates files where its older releases look for them.
+//! the bins, which no start reads. A cluster below feature level 5 creates files where its older releases look for them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,9 +17,9 @@ use super::files::if_found;
 use super::{UploadError, unsynced};
 use crate::store::stored_node;
 
-/// ext4 refuses new names in a directory from about ten million on. A shard of a full 16 TB disk has eight thousand.
-pub(super) const SHARDS: u16 = 1024;
-pub(super) const SHARDS_FOLDER: &str = "bodies";
+/// ext4 refuses new names in a directory from about ten million on. A bin of a full 16 TB disk has eight thousand.
+pub(super) const BINS: u16 = 1024;
+pub(super) const BINS_FOLDER: &str = "bodies";
 /// On a busy disk each directory's sync is a journal commit of its own, so this many cost more than one sync of everything.
 const SYNC_DEVICE_FROM: usize = 32;
 pub(super) const MANIFEST_SUFFIX: &str = ".joined";
@@ -30,7 +30,7 @@ pub(super) enum Place {
     Incoming,
     /// Releases up to 0.3.0 keep all files here.
     Legacy,
-    Shard(u16),
+    Bin(u16),
 }
 
 impl Place {
@@ -39,7 +39,7 @@ impl Place {
         match self {
             Self::Incoming => "incoming".to_owned(),
             Self::Legacy => "uploads".to_owned(),
-            Self::Shard(number) => format!("{SHARDS_FOLDER}/{number:03x}"),
+            Self::Bin(number) => format!("{BINS_FOLDER}/{number:03x}"),
         }
     }
 
@@ -69,10 +69,10 @@ impl Place {
 /// The places of one data folder.
 pub(super) struct Places {
     pub(super) disk: Arc<dyn Disk>,
-    /// Keys the choice of a shard, so that ids which a client has chosen to collide on one disk do not collide on the others.
+    /// Keys the choice of a bin, so that ids which a client has chosen to collide on one disk do not collide on the others.
     node: NodeId,
     has_legacy: bool,
-    is_sharded: AtomicBool,
+    is_binned: AtomicBool,
     pub(super) extents: ExtentsCache,
 }
 
@@ -81,10 +81,10 @@ impl Places {
     /// would take as long as it did when they were full.
     pub(super) fn open(disk: Arc<dyn Disk>) -> io::Result<Self> {
         let (node, level) = stored_node(&*disk)?.unwrap_or((NodeId(0), FeatureLevel::FIRST));
-        let is_sharded = level >= FeatureLevel::MERGE;
+        let is_binned = level >= FeatureLevel::MERGE;
         disk.create_dir(&Place::Incoming.folder())?;
-        let mut has_legacy = !is_sharded;
-        if is_sharded {
+        let mut has_legacy = !is_binned;
+        if is_binned {
             for folder in [Place::Legacy.folder(), Place::Legacy.link_folder()] {
                 // A power loss must not bring back a file that this process does not look for.
                 if_found(disk.sync_dir(&folder))?;
@@ -94,17 +94,17 @@ impl Places {
             disk.create_dir(&Place::Legacy.folder())?;
         }
         disk.sync_dir("")?;
-        Ok(Self { disk, node, has_legacy, is_sharded: is_sharded.into(), extents: ExtentsCache::new() })
+        Ok(Self { disk, node, has_legacy, is_binned: is_binned.into(), extents: ExtentsCache::new() })
     }
 
-    pub(super) fn is_sharded(&self) -> bool {
-        self.is_sharded.load(Ordering::Acquire)
+    pub(super) fn is_binned(&self) -> bool {
+        self.is_binned.load(Ordering::Acquire)
     }
 
-    /// Begins to use the shards if the folder's identity keeps out the releases that do not know them. Blocks.
+    /// Begins to use the bins if the folder's identity keeps out the releases that do not know them. Blocks.
     pub(super) fn follow_level(&self) {
         if let Ok(Some((_, level))) = stored_node(&*self.disk) {
-            self.is_sharded.fetch_or(level >= FeatureLevel::MERGE, Ordering::AcqRel);
+            self.is_binned.fetch_or(level >= FeatureLevel::MERGE, Ordering::AcqRel);
         }
     }
 
@@ -113,19 +113,19 @@ impl Places {
     }
 
     pub(super) fn for_new_files(&self) -> Place {
-        if self.is_sharded() { Place::Incoming } else { Place::Legacy }
+        if self.is_binned() { Place::Incoming } else { Place::Legacy }
     }
 
-    pub(super) fn shard_of(&self, id: UploadId) -> Place {
+    pub(super) fn bin_of(&self, id: UploadId) -> Place {
         let hash = blake3::Hasher::new().update(&self.node.to_bytes()).update(&id.0.to_be_bytes()).finalize();
         let [high, low, ..] = *hash.as_bytes();
-        Place::Shard(u16::from_be_bytes([high, low]) % SHARDS)
+        Place::Bin(u16::from_be_bytes([high, low]) % BINS)
     }
 
     /// Where an upload may be. A move links the new name before it removes the old one, so a search in this order misses nothing.
     pub(super) fn of(&self, id: UploadId) -> impl DoubleEndedIterator<Item = Place> + use<> {
         let legacy = self.has_legacy.then_some(Place::Legacy);
-        [Some(Place::Incoming), legacy, Some(self.shard_of(id))].into_iter().flatten()
+        [Some(Place::Incoming), legacy, Some(self.bin_of(id))].into_iter().flatten()
     }
 
     /// Syncs those of these places that exist. Blocks.
@@ -153,22 +153,22 @@ mod tests {
             disk,
             node: NodeId(node),
             has_legacy: false,
-            is_sharded: true.into(),
+            is_binned: true.into(),
             extents: ExtentsCache::new(),
         }
     }
 
     #[test]
-    fn the_shard_of_an_upload_stays() {
+    fn the_bin_of_an_upload_stays() {
         let id = UploadId(2);
-        assert_eq!(places_of(1).shard_of(id).file(id), "bodies/365/00000000000000000000000000000002");
+        assert_eq!(places_of(1).bin_of(id).file(id), "bodies/365/00000000000000000000000000000002");
     }
 
     #[test]
     fn ids_that_collide_on_one_disk_spread_on_another() {
         let one = places_of(1);
         let other = places_of(2);
-        let colliding = (0..).map(UploadId).filter(|id| one.shard_of(*id) == Place::Shard(0)).take(20);
-        assert!(BTreeSet::from_iter(colliding.map(|id| other.shard_of(id))).len() > 17);
+        let colliding = (0..).map(UploadId).filter(|id| one.bin_of(*id) == Place::Bin(0)).take(20);
+        assert!(BTreeSet::from_iter(colliding.map(|id| other.bin_of(id))).len() > 17);
     }
 }

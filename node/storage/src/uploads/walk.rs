@@ -9,7 +9,7 @@ use node_env::Entries;
 use tokio::time::sleep;
 
 use super::files::{self, if_found};
-use super::places::{MANIFEST_SUFFIX, Place, SHARDS};
+use super::places::{BINS, MANIFEST_SUFFIX, Place};
 use super::{Footer, UploadError, Uploads};
 use crate::disk::is_out_of_files;
 
@@ -26,7 +26,7 @@ pub enum Area {
     /// The files that were created before feature level 5, and have not moved yet.
     Legacy,
     /// All other files.
-    Shards,
+    Bins,
 }
 
 /// A walk in progress. It lists every file that exists throughout.
@@ -70,8 +70,8 @@ impl Uploads {
             Area::Legacy if self.places.has_legacy() => {
                 vec![(Place::Legacy, Place::Legacy.link_folder()), folder_of(Place::Legacy)]
             }
-            Area::Shards if self.is_sharded() => (0..SHARDS).map(Place::Shard).map(folder_of).collect(),
-            Area::Legacy | Area::Shards => Vec::new(),
+            Area::Bins if self.is_binned() => (0..BINS).map(Place::Bin).map(folder_of).collect(),
+            Area::Legacy | Area::Bins => Vec::new(),
         };
         Walk { folders, current: None }
     }
@@ -153,7 +153,7 @@ impl Uploads {
     /// The [`Self::owners`] of all uploads. It opens every file, so a node never calls it.
     pub async fn all(&self) -> Result<Vec<(UploadId, Option<Footer>)>, UploadError> {
         let mut ids = BTreeSet::new();
-        for area in [Area::Incoming, Area::Legacy, Area::Shards] {
+        for area in [Area::Incoming, Area::Legacy, Area::Bins] {
             let mut walk = self.walk(area);
             while !walk.is_done() {
                 ids.extend(self.next_page(&mut walk).await?.uploads);

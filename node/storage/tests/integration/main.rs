@@ -3,10 +3,10 @@
 #![allow(clippy::disallowed_fields, reason = "they use the released fields, as programs do")]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod binned_uploads;
 mod crash_disk;
 mod index_elsewhere;
 mod joined_uploads;
-mod sharded_uploads;
 mod slow_disk;
 mod store_compaction;
 mod store_crash;

@@ -159,7 +159,7 @@ scenario!(a_scrub_reads_the_file_of_a_record_that_it_has_had_to_fetch, options()
 // Readers are given what the system has in memory, and notice nothing.
 scenario!(a_scrub_reads_the_disk_and_not_the_page_cache, options(), |world| {
     let name = put_large(world);
-    // Until it is in its shard.
+    // Until it is in its bin.
     world.run_for(Duration::from_secs(15));
     let disk = world.disk("n1");
     let file = disk.upload_path(&name);

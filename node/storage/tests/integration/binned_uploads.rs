@@ -1,4 +1,4 @@
-//! Moves into shards: every upload is readable at every step, whatever a power loss keeps, and a move can be repeated.
+//! Moves into bins: every upload is readable at every step, whatever a power loss keeps, and a move can be repeated.
 
 use bytes::Bytes;
 use holdfast_core::feature_level::FeatureLevel;
@@ -21,7 +21,7 @@ async fn scene(level: FeatureLevel) -> Scene {
     raise_level(&*env.disk, level).unwrap();
     let scene = Scene::on(disk).await;
     scene.join(&scene.uploads).await.unwrap();
-    assert_eq!(scene.uploads.is_sharded(), level == FeatureLevel::MERGE);
+    assert_eq!(scene.uploads.is_binned(), level == FeatureLevel::MERGE);
     raise_level(&*env.disk, FeatureLevel::MERGE).unwrap();
     scene.restarted()
 }
@@ -29,13 +29,13 @@ async fn scene(level: FeatureLevel) -> Scene {
 async fn move_all(uploads: &Uploads) -> Result<(), UploadError> {
     let mut linked = Vec::new();
     for id in ALL {
-        match uploads.link_into_shard(id).await? {
+        match uploads.link_into_bin(id).await? {
             Linking::Linked(file) => linked.push(file),
             Linking::Done => {}
             Linking::Stays => panic!("{id} stays"),
         }
     }
-    uploads.sync_shards(&linked).await?;
+    uploads.sync_bins(&linked).await?;
     for file in linked {
         uploads.unlink_source(file).await?;
     }
@@ -85,7 +85,7 @@ async fn a_power_loss_at_any_step_of_a_move_loses_nothing() {
 }
 
 #[tokio::test]
-async fn an_interrupted_removal_from_a_shard_is_completed_by_the_next() {
+async fn an_interrupted_removal_from_a_bin_is_completed_by_the_next() {
     let mut random = Random::new(1, "power");
     let scene = scene(FeatureLevel::MERGE).await;
     move_all(&scene.uploads).await.unwrap();
@@ -111,12 +111,10 @@ async fn an_interrupted_removal_from_a_shard_is_completed_by_the_next() {
 async fn an_upload_that_is_created_again_during_its_move_keeps_its_new_file() {
     let scene = scene(FeatureLevel::MERGE).await;
     let uploads = &scene.uploads;
-    let Linking::Linked(file) = uploads.link_into_shard(PARTS[0]).await.unwrap() else {
-        panic!("not linked")
-    };
+    let Linking::Linked(file) = uploads.link_into_bin(PARTS[0]).await.unwrap() else { panic!("not linked") };
     uploads.remove(PARTS[0]).await.unwrap();
     uploads.write(PARTS[0], 0, Bytes::from_static(b"new"), None).await.unwrap();
-    uploads.sync_shards(std::slice::from_ref(&file)).await.unwrap();
+    uploads.sync_bins(std::slice::from_ref(&file)).await.unwrap();
     uploads.unlink_source(file).await.unwrap();
     assert_eq!(start(&scene.disk).read_coming(PARTS[0], 0).await.unwrap().0, "new");
 }
@@ -128,15 +126,13 @@ async fn a_removed_legacy_file_does_not_come_back_to_hide_its_successor() {
     uploads.remove(PARTS[0]).await.unwrap();
     uploads.write(PARTS[0], 0, Bytes::from_static(b"new"), None).await.unwrap();
     uploads.on_named(PARTS[0]);
-    let Linking::Linked(file) = uploads.link_into_shard(PARTS[0]).await.unwrap() else {
-        panic!("not linked")
-    };
-    uploads.sync_shards(std::slice::from_ref(&file)).await.unwrap();
+    let Linking::Linked(file) = uploads.link_into_bin(PARTS[0]).await.unwrap() else { panic!("not linked") };
+    uploads.sync_bins(std::slice::from_ref(&file)).await.unwrap();
     assert!(scene.disk.durable(&format!("uploads/{}", PARTS[0])).is_none());
 }
 
 #[tokio::test]
-async fn parts_are_joined_from_their_shards() {
+async fn parts_are_joined_from_their_bins() {
     let scene = scene(FeatureLevel::MERGE).await;
     move_all(&scene.uploads).await.unwrap();
     scene.uploads.remove(ID).await.unwrap();

@@ -1,4 +1,4 @@
-//! Moves the files that records name into their shards: new files in batches, and those of older releases in a paced walk.
+//! Moves the files that records name into their bins: new files in batches, and those of older releases in a paced walk.
 //!
 //! No progress is stored. A moved file has left its directory, so the next walk resumes with the files that remain.
 
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use crate::finder::{Finder, Origin, rest_after};
 use crate::local::LocalBlobs;
 
-/// Files that share the syncs of their shards.
+/// Files that share the syncs of their bins.
 const BATCH_FILES: Limit = Limit::new("files moved at once", 4096, 2);
 /// How often a node below feature level 5 looks at its level.
 const LEVEL_CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -43,22 +43,22 @@ struct Moves {
     postponed: Vec<UploadId>,
 }
 
-/// Moves files into their shards.
-pub(crate) struct Sharder {
+/// Moves files into their bins.
+pub(crate) struct Binner {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) blobs: Arc<LocalBlobs>,
 }
 
-impl Sharder {
+impl Binner {
     /// Moves the files that were named since the start, or found in the incoming directory.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
-            let queued = self.blobs.next_for_shards().await;
+            let queued = self.blobs.next_for_bins().await;
             for batch in queued.chunks(BATCH_FILES.get()) {
                 let moves = self.move_all(batch).await;
-                self.blobs.queue_for_shards(moves.postponed);
+                self.blobs.queue_for_bins(moves.postponed);
             }
-            Workers::did("moved files into their shards");
+            Workers::did("moved files into their bins");
         }
     }
 
@@ -66,27 +66,27 @@ impl Sharder {
     pub(crate) async fn migrate(self: Arc<Self>) {
         let blobs = &*self.blobs;
         blobs.until_started().await;
-        if !blobs.files.is_sharded() {
+        if !blobs.files.is_binned() {
             let find = async {
                 self.walk_legacy(Named::Stay).await;
                 std::future::pending::<()>().await;
             };
             tokio::select! {
                 biased;
-                () = self.until_sharded() => {}
+                () = self.until_binned() => {}
                 () = find => {}
             }
         }
         let find_released = async {
             if blobs.store.is_salvaged() {
-                Finder { blobs }.find_orphans(Area::Shards, &|_| true).await;
+                Finder { blobs }.find_orphans(Area::Bins, &|_| true).await;
             }
         };
         tokio::join!(find_released, self.empty_legacy());
     }
 
-    async fn until_sharded(&self) {
-        while !self.blobs.files.is_sharded() {
+    async fn until_binned(&self) {
+        while !self.blobs.files.is_binned() {
             sleep(LEVEL_CHECK_EVERY).await;
             if self.cluster.peers.identity.gate.level() >= FeatureLevel::MERGE {
                 self.blobs.files.follow_level().await;
@@ -148,7 +148,7 @@ impl Sharder {
                 moves.postponed.push(id);
                 continue;
             };
-            match blobs.files.link_into_shard(id).await {
+            match blobs.files.link_into_bin(id).await {
                 Ok(Linking::Linked(file)) => linked.push(file),
                 Ok(Linking::Done) => moves.moved += 1,
                 Ok(Linking::Stays) => moves.staying += 1,
@@ -156,7 +156,7 @@ impl Sharder {
             }
         }
         // Without the claims, since this can take seconds.
-        if let Err(error) = blobs.files.sync_shards(&linked).await {
+        if let Err(error) = blobs.files.sync_bins(&linked).await {
             self.on_error(error, linked.iter().map(|file| file.id()), &mut moves);
             return moves;
         }

@@ -1,4 +1,4 @@
-//! Moves the files of named uploads into their shards: link, sync the shard, and only then unlink. A crash at any step leaves
+//! Moves the files of named uploads into their bins: link, sync the bin, and only then unlink. A crash at any step leaves
 //! the old name, which hides the new one and is moved again.
 
 use std::collections::BTreeSet;
@@ -8,32 +8,32 @@ use holdfast_core::sometimes;
 use parking_lot::Mutex;
 
 use super::files::{self, Joined, if_found};
-use super::places::{Place, Places, SHARDS_FOLDER};
+use super::places::{BINS_FOLDER, Place, Places};
 use super::{UploadError, Uploads};
 use crate::disk::{is_disk_full, is_out_of_files};
 
 /// The state of the moves.
 #[derive(Default)]
-pub(super) struct Shards {
+pub(super) struct Bins {
     /// The plain files that have both names. A removal takes its upload out: the id may be created again before the move ends.
     pub(super) linked: Mutex<BTreeSet<UploadId>>,
-    /// The shards whose own names are known to be durable.
+    /// The bins whose own names are known to be durable.
     durable: Mutex<BTreeSet<Place>>,
 }
 
-/// A plain file with a second name in its shard.
+/// A plain file with a second name in its bin.
 #[derive(Debug)]
 pub struct Linked {
     id: UploadId,
     source: Place,
 }
 
-/// The result of [`Uploads::link_into_shard`].
+/// The result of [`Uploads::link_into_bin`].
 #[derive(Debug)]
 pub enum Linking {
-    /// The move goes on with [`Uploads::sync_shards`].
+    /// The move goes on with [`Uploads::sync_bins`].
     Linked(Linked),
-    /// The upload is in its shard, or is gone.
+    /// The upload is in its bin, or is gone.
     Done,
     /// The upload stays, because it is open or corrupt, or the file system has no hard links.
     Stays,
@@ -47,12 +47,12 @@ impl Linked {
 }
 
 impl Uploads {
-    /// Whether files move into shards.
-    pub fn is_sharded(&self) -> bool {
-        self.places.is_sharded()
+    /// Whether files move into bins.
+    pub fn is_binned(&self) -> bool {
+        self.places.is_binned()
     }
 
-    /// Begins to use the shards if the data folder has recorded feature level 5.
+    /// Begins to use the bins if the data folder has recorded feature level 5.
     pub async fn follow_level(&self) {
         let places = self.places.clone();
         drop(
@@ -64,21 +64,21 @@ impl Uploads {
         );
     }
 
-    /// Whether an upload has a file outside its shard.
-    pub async fn is_outside_shard(&self, id: UploadId) -> Result<bool, UploadError> {
+    /// Whether an upload has a file outside its bin.
+    pub async fn is_outside_bin(&self, id: UploadId) -> Result<bool, UploadError> {
         let places = self.places.clone();
-        self.perform(move || Ok(files::locate(&places, id, false)?.place != places.shard_of(id))).await
+        self.perform(move || Ok(files::locate(&places, id, false)?.place != places.bin_of(id))).await
     }
 
     /// Begins to move a plain file, or moves a joined upload entirely. Nobody else may change the upload meanwhile.
-    pub async fn link_into_shard(&self, id: UploadId) -> Result<Linking, UploadError> {
-        assert!(self.is_sharded(), "older releases do not look into shards");
+    pub async fn link_into_bin(&self, id: UploadId) -> Result<Linking, UploadError> {
+        assert!(self.is_binned(), "older releases do not look into bins");
         self.folder.check()?;
         if self.is_coming(id) {
             return Ok(Linking::Stays);
         }
         let places = self.places.clone();
-        let shards = self.shards.clone();
+        let bins = self.bins.clone();
         self.perform(move || {
             let found = match files::locate(&places, id, false) {
                 Err(UploadError::Absent) => return Ok(Linking::Done),
@@ -86,44 +86,44 @@ impl Uploads {
                 found => found?,
             };
             let source = found.place;
-            let shard = places.shard_of(id);
-            if source == shard {
+            let bin = places.bin_of(id);
+            if source == bin {
                 return Ok(Linking::Done);
             }
             // A crash may have left an earlier attempt, or brought back an earlier file of this id.
             for hidden in places.of(id).filter(|place| *place > source) {
                 files::remove_from(&places, hidden, id)?;
             }
-            places.disk.create_dir(&shard.folder())?;
+            places.disk.create_dir(&bin.folder())?;
             if found.is_joined {
-                return shards.move_joined(&places, source, id);
+                return bins.move_joined(&places, source, id);
             }
-            if !link(&places, &source.file(id), &shard.file(id))? {
+            if !link(&places, &source.file(id), &bin.file(id))? {
                 return Ok(Linking::Stays);
             }
-            shards.linked.lock().insert(id);
+            bins.linked.lock().insert(id);
             Ok(Linking::Linked(Linked { id, source }))
         })
         .await
     }
 
     /// Makes the new names durable. After all links, so that the file system commits them together.
-    pub async fn sync_shards(&self, linked: &[Linked]) -> Result<(), UploadError> {
-        let touched = BTreeSet::from_iter(linked.iter().map(|it| self.places.shard_of(it.id)));
+    pub async fn sync_bins(&self, linked: &[Linked]) -> Result<(), UploadError> {
+        let touched = BTreeSet::from_iter(linked.iter().map(|it| self.places.bin_of(it.id)));
         if touched.is_empty() {
             return Ok(());
         }
         let places = self.places.clone();
-        let shards = self.shards.clone();
-        self.perform(move || shards.sync(&places, &touched)).await
+        let bins = self.bins.clone();
+        self.perform(move || bins.sync(&places, &touched)).await
     }
 
-    /// Ends a move, after [`Self::sync_shards`]. Nobody else may change the upload meanwhile.
+    /// Ends a move, after [`Self::sync_bins`]. Nobody else may change the upload meanwhile.
     pub async fn unlink_source(&self, Linked { id, source }: Linked) -> Result<(), UploadError> {
-        if !self.shards.linked.lock().remove(&id) {
+        if !self.bins.linked.lock().remove(&id) {
             return Ok(());
         }
-        sometimes!("a named file has moved into its shard");
+        sometimes!("a named file has moved into its bin");
         let places = self.places.clone();
         self.perform(move || files::remove_from(&places, source, id)).await
     }
@@ -136,50 +136,50 @@ impl Uploads {
         self.perform(move || places.sync_all(&sources)).await
     }
 
-    /// Makes the removal of these uploads from their shards durable. No start would find them there.
+    /// Makes the removal of these uploads from their bins durable. No start would find them there.
     pub async fn sync_removals(&self, removed: &[UploadId]) -> Result<(), UploadError> {
-        if !self.is_sharded() {
+        if !self.is_binned() {
             return Ok(());
         }
-        let touched = BTreeSet::from_iter(removed.iter().map(|id| self.places.shard_of(*id)));
+        let touched = BTreeSet::from_iter(removed.iter().map(|id| self.places.bin_of(*id)));
         let places = self.places.clone();
         self.perform(move || places.sync_all(&touched)).await
     }
 }
 
-impl Shards {
+impl Bins {
     fn move_joined(&self, places: &Places, source: Place, id: UploadId) -> Result<Linking, UploadError> {
-        let shard = places.shard_of(id);
-        let touched = BTreeSet::from([shard]);
+        let bin = places.bin_of(id);
+        let touched = BTreeSet::from([bin]);
         // The draft tells a removal of the links, if the move is interrupted.
-        if !link(places, &source.manifest(id), &shard.draft(id))? {
+        if !link(places, &source.manifest(id), &bin.draft(id))? {
             return Ok(Linking::Stays);
         }
         self.sync(places, &touched)?;
         for part in BTreeSet::from_iter(Joined::parts_at(places, source, id)?) {
-            if_found(places.disk.remove(&shard.link(part, id)))?;
+            if_found(places.disk.remove(&bin.link(part, id)))?;
             // A missing link is missing afterwards too, and is repaired like any corrupt chunk.
             let is_there = if_found(places.disk.open(&source.link(part, id), false))?.is_some();
-            if is_there && !link(places, &source.link(part, id), &shard.link(part, id))? {
+            if is_there && !link(places, &source.link(part, id), &bin.link(part, id))? {
                 return Ok(Linking::Stays);
             }
         }
         self.sync(places, &touched)?;
-        places.disk.rename(&shard.draft(id), &shard.manifest(id))?;
+        places.disk.rename(&bin.draft(id), &bin.manifest(id))?;
         self.sync(places, &touched)?;
-        sometimes!("a joined upload has moved into its shard");
+        sometimes!("a joined upload has moved into its bin");
         files::remove_from(places, source, id).map(|()| Linking::Done)
     }
 
     fn sync(&self, places: &Places, touched: &BTreeSet<Place>) -> Result<(), UploadError> {
         places.sync_all(touched)?;
         if !touched.is_subset(&self.durable.lock()) {
-            places.sync(SHARDS_FOLDER)?;
+            places.sync(BINS_FOLDER)?;
             places.sync("")?;
             self.durable.lock().extend(touched);
         }
         if places.has_legacy() {
-            // A removed file that came back there would hide the one in the shard.
+            // A removed file that came back there would hide the one in the bin.
             places.sync(&Place::Legacy.folder())?;
         }
         Ok(())
@@ -192,7 +192,7 @@ fn link(places: &Places, from: &str, to: &str) -> Result<bool, UploadError> {
         Ok(()) => Ok(true),
         Err(error) if is_disk_full(&error) || is_out_of_files(&error) => Err(error.into()),
         Err(error) => {
-            tracing::debug!(%error, from, "cannot hard-link a file into its shard");
+            tracing::debug!(%error, from, "cannot hard-link a file into its bin");
             Ok(false)
         }
     }

@@ -1,4 +1,4 @@
-// The files of large objects move into the shards of `bodies/`. A move takes 10 s to begin, so these tests wait side by side.
+// The files of large objects move into the bins of `bodies/`. A move takes 10 s to begin, so these tests wait side by side.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -10,7 +10,7 @@ import { assertPlanted, BUCKET, convert, KEY, QUICK, readable, secret, startPlan
 import { Scope } from "../harness/scope.mjs";
 import { MIB, Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
-import { isInShard, partLinks, untilInShards, uploadFiles, walkUploadPaths } from "../harness/upload-files.mjs";
+import { isInBin, partLinks, untilInBins, uploadFiles, walkUploadPaths } from "../harness/upload-files.mjs";
 import { until, within } from "../harness/wait.mjs";
 import { checkSample, hasJoinedUpload, unpackSample } from "../released/sample.mjs";
 
@@ -20,7 +20,7 @@ const PLAIN_OBJECTS = 8;
 
 const legacyDirectories = ({ folder }) => ["uploads", "joined"].map((name) => join(folder, name));
 
-describe("sharding", { concurrency: true }, () => {
+describe("binning", { concurrency: true }, () => {
   for (const name of ["plain", "encrypted"]) {
     test(`the ${name} folder of 0.3.0 migrates over a kill, and serves throughout`, async (t) => {
       const { node, sample } = await unpackSample(Scope.of(t), name);
@@ -35,7 +35,7 @@ describe("sharding", { concurrency: true }, () => {
     const node = await Server.start(Scope.of(t), "node", { flags: QUICK });
     const bodies = Array.from({ length: PLAIN_OBJECTS }, () => randomBytes(MIB + 1));
     for (const [key, body] of bodies.entries()) await node.put(`b/${key}`, body);
-    const paths = await untilInShards(node.folder);
+    const paths = await untilInBins(node.folder);
     await node.stop();
     const [uploads] = legacyDirectories(node);
     for (const directory of legacyDirectories(node)) mkdirSync(directory, { recursive: true });
@@ -48,16 +48,16 @@ describe("sharding", { concurrency: true }, () => {
     assert.deepEqual(uploadFiles(node.folder).sort(), paths.sort());
   });
 
-  test("`folder encrypt` converts the shards of a plain folder, and of an encrypted one", async (t) => {
+  test("`folder encrypt` converts the bins of a plain folder, and of an encrypted one", async (t) => {
     const scope = Scope.of(t);
     writeKeys(scope, secret());
     const node = await startPlanted(scope, "node");
-    await untilInShards(node.folder);
+    await untilInBins(node.folder);
     for (const target of ["encrypted", "encrypted-again"]) {
       await node.stop();
       await convert(node, target);
       assert(hasJoinedUpload(node));
-      assert([...walkUploadPaths(node.folder)].every(isInShard));
+      assert([...walkUploadPaths(node.folder)].every(isInBin));
       assert.deepEqual(readable(node.folder), []);
       await node.start();
       await assertPlanted(node);
@@ -70,7 +70,7 @@ describe("sharding", { concurrency: true }, () => {
       const scope = Scope.of(t);
       writeKeys(scope, secret());
       const node = await startPlanted(scope, "node", KEY);
-      const doomed = await untilInShards(node.folder);
+      const doomed = await untilInBins(node.folder);
       const body = randomBytes(MIB + 1);
       await node.put("b/kept", body);
       const [kept] = uploadFiles(node.folder).filter((path) => !doomed.includes(path));
