@@ -5,9 +5,9 @@
 
 use alloc::vec::Vec;
 
-use super::{VersionId, Versions};
+use super::{VersionId, Versions, stamp_of};
 use crate::ids::ObjectName;
-use crate::record::Record;
+use crate::record::{Object, Record};
 
 /// A write after which this replica's body in `from` is gone, or belongs to no version. It must set that body aside first,
 /// unless `to` has it already.
@@ -15,8 +15,8 @@ use crate::record::Record;
 pub struct Displacement {
     /// The register that has the body.
     pub from: ObjectName,
-    /// The register that needs it. `None`: the key's record is outdated, so the version may have been removed, or have moved anywhere.
-    pub to: Option<ObjectName>,
+    /// The register that needs it.
+    pub to: ObjectName,
 }
 
 /// Whether storing `record` in `register` can displace anything.
@@ -31,22 +31,27 @@ pub fn register_of(key: &ObjectName, record: &Record, id: VersionId) -> Option<O
     Some(if number == versions.current { key.clone() } else { key.side(number) })
 }
 
-/// What a replica displaces when it stores `new` in `register`. `own` is its record of the key.
+/// Whether a replica displaces its `copy` of version `number` when it stores `new` in that side register. `key` is its record of the key,
+/// which may be too old to know of that version. Only a record from after the copy shows that the copy is not needed.
+pub fn displaces_copy(number: u64, copy: &Object, key: Option<&Record>, new: &Record) -> bool {
+    let is_garbage = key.is_some_and(|key| {
+        let versions = Versions::of(key);
+        let revision = versions.as_ref().map_or(key.version.0, |versions| versions.revision);
+        !versions.is_some_and(|versions| versions.kept.contains(number)) && stamp_of(copy) < Some(revision)
+    });
+    !is_garbage && new.object().is_none_or(|object| object.hash != copy.hash)
+}
+
+/// What a replica displaces when it replaces its `own` record of the key `register` with `new`.
 pub fn displacements(register: &ObjectName, own: &Record, new: &Record) -> Vec<Displacement> {
     let Some(versions) = Versions::of(own) else { return Vec::new() };
-    if let Some((_, number)) = register.origin() {
-        let id = versions.id_of(number);
-        let is_other_version = new.object().is_none_or(|copy| VersionId::of(copy) != id);
-        let is_displaced = versions.kept.contains(number) && is_other_version;
-        return Vec::from_iter(is_displaced.then(|| Displacement { from: register.clone(), to: None }));
-    }
     let mut ids = Vec::from([versions.id_of(versions.current), VersionId::Null]);
     ids.dedup();
     let displacement = |id| {
         let from = register_of(register, own, id)?;
         // The new record brings the body of its current version.
         let to = register_of(register, new, id).filter(|to| to != register && *to != from)?;
-        Some(Displacement { from, to: Some(to) })
+        Some(Displacement { from, to })
     };
     ids.into_iter().filter_map(displacement).collect()
 }
@@ -58,8 +63,9 @@ mod tests {
     use super::*;
     use crate::head::Head;
     use crate::history::History;
-    use crate::record::{Object, State};
+    use crate::record::State;
     use crate::term::{Ballot, Version};
+    use crate::versions::Entry;
 
     const DELETED: State = State::Tombstone { deleted_unix_ms: 1 };
 
@@ -85,7 +91,7 @@ mod tests {
     }
 
     fn moved(from: ObjectName, to: u64) -> Displacement {
-        Displacement { from, to: Some(key().side(to)) }
+        Displacement { from, to: key().side(to) }
     }
 
     #[test]
@@ -106,16 +112,25 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_displaced_while_the_key_still_keeps_it() {
-        let side = key().side(4);
-        let own = versioned(5, &[4], None);
-        for new in [plain(DELETED), plain(object(VersionId::Null))] {
-            assert_eq!(displacements(&side, &own, &new), [Displacement { from: side.clone(), to: None }]);
+    fn a_copy_is_displaced_unless_a_later_record_of_its_key_does_not_keep_it() {
+        let at = |seq| Ballot { seq, ..Ballot::ZERO };
+        let object = Object::new(Head::default(), 1_000, [2; 32], 1);
+        let copy = Entry { number: 4, version: Version(at(7)), object, is_current: false }.into_copy(at(7));
+        let as_of = |seq, mut key: Record| {
+            key.version = Version(at(seq));
+            key.versions.iter_mut().for_each(|versions| versions.revision = at(seq));
+            Some(key)
+        };
+        let keeping = as_of(8, versioned(5, &[4], None));
+        for key in [None, as_of(3, plain(DELETED)), as_of(3, versioned(2, &[], None)), keeping.clone()] {
+            assert!(displaces_copy(4, &copy, key.as_ref(), &plain(DELETED)), "{key:?}");
+            assert!(displaces_copy(4, &copy, key.as_ref(), &plain(self::object(VersionId::Null))), "{key:?}");
         }
-        let edited = plain(object(VersionId::Numbered { epoch: 9, number: 4 }));
-        assert_eq!(displacements(&side, &own, &edited), []);
-        for caught_up in [versioned(4, &[], None), versioned(5, &[], None)] {
-            assert_eq!(displacements(&side, &caught_up, &plain(DELETED)), []);
+        assert!(!displaces_copy(4, &copy, keeping.as_ref(), &plain(State::Object(copy.clone()))), "an edit");
+        for key in
+            [as_of(9, versioned(4, &[], None)), as_of(9, versioned(5, &[], None)), as_of(9, plain(DELETED))]
+        {
+            assert!(!displaces_copy(4, &copy, key.as_ref(), &plain(DELETED)), "{key:?}");
         }
     }
 }

@@ -42,10 +42,10 @@ impl Entry {
         Some(Self { number: versions.current, version: record.version, object, is_current: true })
     }
 
-    /// A kept version, from a copy that was read after `versions`. `None`: the copy is of another one by now.
+    /// A kept version, from a copy that was read after `versions`. `None`: the copy is of another one.
     pub fn of_copy(versions: &Versions, number: u64, copy: Object) -> Option<Self> {
-        let (entry, _) = Self::edited(number, copy, versions.edit.as_ref())?;
-        (entry.id() == versions.id_of(number)).then_some(entry)
+        let copy = Some(copy).filter(|copy| versions.is_copy_of(number, copy))?;
+        Some(Self::edited(number, copy, versions.edit.as_ref())?.0)
     }
 
     /// With `edit` applied if it is for this number and newer than the copy, and the stamp that it has then.
@@ -98,6 +98,11 @@ pub fn marker(deleted_unix_ms: u64) -> Object {
 /// The revision that a copy shows.
 pub fn stamp_of(copy: &Object) -> Option<Ballot> {
     Some(parse(copy)?.0)
+}
+
+/// The native version that a copy had when it was last current. `None`: the object is no copy.
+pub fn version_of(copy: &Object) -> Option<Version> {
+    Some(parse(copy)?.1)
 }
 
 /// Whether a copy may be deleted, on the condition that it is unchanged. `key` must have been read after it.

@@ -10,10 +10,10 @@ use holdfast_core::ids::{NodeId, ObjectName, UploadId};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::term::Ballot;
-use holdfast_core::versions::{Displacement, displacements};
+use holdfast_core::versions::{Displacement, displacements, displaces_copy};
 use node_storage::LargeBody;
 use node_storage::store::BODY_INSIDE_BYTES_MAX;
-use node_storage::uploads::UploadError;
+use node_storage::uploads::{Kind, UploadError};
 
 use crate::fetcher::ChunkFetcher;
 use crate::local::LocalBlobs;
@@ -66,6 +66,22 @@ impl DisplacedBodies {
         }
     }
 
+    /// The body of `object`, from any of this replica's side registers of its key. The key's own record may be too old to tell which.
+    pub async fn find_in_copies(&self, register: &ObjectName, object: &Object) -> Option<Bytes> {
+        let key = key_of(register);
+        let mut below = u64::MAX;
+        loop {
+            below = self.blobs.kept.next_side(&key, below).await.ok()??;
+            let side = key.side(below);
+            if self.small_body_in(&side).await == Some(object.hash)
+                && let Ok(Some((_, record))) = self.blobs.store.read_aside(&side, true).await
+                && let Some(copy) = record.object().filter(|copy| copy.hash == object.hash)
+            {
+                return copy.body().inline().cloned();
+            }
+        }
+    }
+
     /// The registers whose small bodies `new` displaces.
     async fn displaced_registers(
         &self,
@@ -74,16 +90,21 @@ impl DisplacedBodies {
         new: &Record,
     ) -> Vec<ObjectName> {
         let mut registers = Vec::new();
-        if self.head_of(register).await.is_none_or(|(held, _)| held >= ballot) {
+        let Some((_, own)) = self.head_of(register).await.filter(|(held, _)| *held < ballot) else {
+            return registers;
+        };
+        if let Some((key, number)) = register.origin() {
+            let key = self.head_of(&key).await.map(|(_, record)| record);
+            let is_displaced =
+                own.object().is_some_and(|copy| displaces_copy(number, copy, key.as_ref(), new));
+            registers.extend(
+                (is_displaced && self.small_body_in(register).await.is_some()).then(|| register.clone()),
+            );
             return registers;
         }
-        let Some((_, own)) = self.head_of(&key_of(register)).await else { return registers };
         for Displacement { from, to } in displacements(register, &own, new) {
             let Some(hash) = self.small_body_in(&from).await else { continue };
-            let has_arrived = match &to {
-                Some(to) => self.small_body_in(to).await == Some(hash),
-                None => false,
-            };
+            let has_arrived = self.small_body_in(&to).await == Some(hash);
             registers.extend((!has_arrived).then_some(from));
         }
         registers
@@ -109,7 +130,7 @@ impl DisplacedBodies {
             return Ok(());
         }
         // A crash may have left a part of it.
-        files.remove(file.upload).await?;
+        files.remove_file(file.upload, Kind::Copy).await?;
         files.write(file.upload, 0, bytes, None).await?;
         let sealed = files.seal(file).await;
         files.close(file.upload);

@@ -20,6 +20,17 @@ pub(crate) struct KeptBodies {
     hints: Mutex<Option<(ObjectName, BTreeMap<UploadId, u64>)>>,
 }
 
+/// The versions that a replica's record of a key keeps, and whose copies it lacks.
+#[derive(Debug)]
+pub struct MissingVersions {
+    /// The key.
+    pub key: ObjectName,
+    /// As that record has them.
+    pub versions: Arc<Versions>,
+    /// Not empty.
+    pub numbers: Vec<u64>,
+}
+
 impl KeptBodies {
     pub(crate) fn new(store: Store) -> Self {
         Self { store, hints: Mutex::default() }
@@ -61,30 +72,43 @@ impl KeptBodies {
         Ok(None)
     }
 
+    /// The highest number under `below` of which this replica has a side register, if only a tombstone.
+    pub(crate) async fn next_side(&self, owner: &ObjectName, below: u64) -> Result<Option<u64>, StoreError> {
+        let owner = owner.clone();
+        Ok(self.store.ask_aside(move |store| store.kept_bodies(&owner, below, 1)).await??.below)
+    }
+
     /// Whether the key's record keeps a version whose side register has not arrived, or is deleted already.
     pub(crate) async fn lacks_version(&self, owner: &ObjectName) -> Result<bool, StoreError> {
+        Ok(self.missing_versions(owner).await?.is_some())
+    }
+
+    /// All such versions. `None`: there are none.
+    pub(crate) async fn missing_versions(
+        &self,
+        owner: &ObjectName,
+    ) -> Result<Option<MissingVersions>, StoreError> {
         let held = self.store.read_aside(owner, false).await?;
-        let Some(versions) = held.and_then(|(_, record)| record.versions) else { return Ok(false) };
+        let Some(versions) = held.and_then(|(_, record)| record.versions) else { return Ok(None) };
         let versions = Arc::<Versions>::from(versions);
-        let numbers = Vec::from_iter(versions.kept.iter().rev());
-        for page in numbers.chunks(PAGE_ROWS.get()) {
+        let mut numbers = Vec::new();
+        for page in Vec::from_iter(versions.kept.iter()).chunks(PAGE_ROWS.get()) {
             let sides = Vec::from_iter(page.iter().map(|number| (owner.side(*number), *number)));
             let versions = versions.clone();
-            let lacks_any = move |store: &Store| -> Result<bool, StoreError> {
-                for (side, number) in &sides {
-                    let held = store.read(side, false)?;
+            let find_missing = move |store: &Store| -> Result<Vec<u64>, StoreError> {
+                let mut missing = Vec::new();
+                for (side, number) in sides {
+                    let held = store.read(&side, false)?;
                     let copy = held.as_ref().and_then(|(_, record)| record.object());
-                    if !copy.is_some_and(|copy| versions.is_copy_of(*number, copy)) {
-                        return Ok(true);
+                    if !copy.is_some_and(|copy| versions.is_copy_of(number, copy)) {
+                        missing.push(number);
                     }
                 }
-                Ok(false)
+                Ok(missing)
             };
-            if self.store.ask_aside(lacks_any).await?? {
-                return Ok(true);
-            }
+            numbers.extend(self.store.ask_aside(find_missing).await??);
         }
-        Ok(false)
+        Ok((!numbers.is_empty()).then(|| MissingVersions { key: owner.clone(), versions, numbers }))
     }
 
     fn remember(&self, owner: &ObjectName, bodies: &[(u64, LargeBody)]) {

@@ -103,6 +103,12 @@ impl BodyRepair {
         if !matches!(in_register, Ok(None) | Err(Code::Integrity)) {
             return in_register;
         }
+        // The other replicas get it from this one, once that has caught up.
+        if node == self.cluster.me
+            && let Some(body) = self.displaced.find_in_copies(name, object).await
+        {
+            return Ok(Some(body));
+        }
         if let Some(body) = self.displaced.read_from(node, name, object).await? {
             sometimes!("a body is repaired from a displaced copy");
             return Ok(Some(body));

@@ -79,6 +79,14 @@ scenario!(a_large_null_version_is_not_mistaken_for_an_earlier_one, options(), |w
     renumber_beside_an_earlier_null_copy(world, LARGE_BYTES);
 });
 
+scenario!(
+    a_version_survives_that_only_a_side_register_knew,
+    WorldOptions { copy_rate: Some(1 << 18), ..options() },
+    |world| {
+        get_a_side_register_first(world, SMALL_BYTES);
+    }
+);
+
 scenario!(a_replica_that_keeps_up_sets_nothing_aside, options(), |world| {
     put_version(world, SMALL_BYTES);
     for missed in [Missed::Overwrite, Missed::Delete, Missed::Undelete] {
@@ -124,6 +132,43 @@ fn renumber_beside_an_earlier_null_copy(world: &mut World, bytes: usize) {
     change(world, Missed::Undelete);
     change(world, Missed::Overwrite);
     catch_up_with_the_last_copy(world, "null".to_owned(), bytes);
+}
+
+/// n1 gets a version's copy, but no record of the key that knows of that version. The version then becomes current, and its copy is collected.
+fn get_a_side_register_first(world: &mut World, bytes: usize) {
+    put_version(world, 10);
+    world.wait_whole();
+    world.kill("n1");
+    let put_on_n0 = |world: &mut World, fill, bytes| {
+        world.call("c0", async move |client| {
+            let client = client.only("n0");
+            client.put(BUCKET, KEY, vec![fill; bytes], PutOptions::default()).await.unwrap();
+            client.versions(BUCKET, KEY).try_next().await.unwrap().unwrap().version_id
+        })
+    };
+    let id = put_on_n0(world, FILL, bytes);
+    let newer = put_on_n0(world, 1, 8 << 20);
+    // The key's record waits for its body, which takes half a minute.
+    world.restart("n1");
+    world.run_for(Duration::from_secs(10));
+    world.kill("n1");
+    let files = world.disk("n1").contents();
+    assert!(files.values().any(|file| memchr::memmem::find(file, &[FILL; 400]).is_some()));
+    world.call("c0", async move |client| {
+        client.only("n0").purge(BUCKET, KEY, Purge::Version(&newer), Default::default()).await.unwrap();
+    });
+    world.run_for(Duration::from_secs(30));
+    world.ask_to_stop("n2");
+    world.ask_to_stop("n0");
+    world.run_for(Duration::from_secs(10));
+    corrupt(world, "n0");
+    corrupt(world, "n2");
+    world.heal_all();
+    world.run_for(OUTAGE);
+    let got = world.call("c0", async move |client| {
+        client.only("n0").get_version(BUCKET, KEY, &id, GetOptions::default()).await
+    });
+    assert!(got.unwrap().body == vec![FILL; bytes]);
 }
 
 fn miss_and_lose_the_other_copies(world: &mut World, missed: &[Missed], id: String, bytes: usize) {
