@@ -26,12 +26,23 @@ impl ConfigVersion {
     /// The config after this one, which has `nodes`, the first `replicas` of them now and the others next. Never the
     /// same after two others.
     pub fn next<'a>(self, nodes: impl Iterator<Item = &'a NodeId>, replicas: usize) -> Self {
+        self.next_tagged(nodes, replicas, &[])
+    }
+
+    /// As [`Self::next`], and different for each `coding`.
+    pub(crate) fn next_tagged<'a>(
+        self,
+        nodes: impl Iterator<Item = &'a NodeId>,
+        replicas: usize,
+        coding: &[u8],
+    ) -> Self {
         let mut hash = blake3::Hasher::new();
         hash.update(&self.0.to_le_bytes());
         hash.update(&(replicas as u64).to_le_bytes());
         for node in nodes {
             hash.update(&node.0.to_le_bytes());
         }
+        hash.update(coding);
         let mut tag = [0; 4];
         hash.finalize_xof().fill(&mut tag);
         Self(((self.changes() + 1) << Self::TAG_BITS) | u64::from(u32::from_le_bytes(tag)))

@@ -153,6 +153,12 @@ impl Arrived {
         self.places.get(&index).filter(|place| place.is_written).map(|place| place.chunk)
     }
 
+    /// Whether a chunk with this hash would be refused as [`ChunkRule::Other`].
+    pub fn contradicts(&self, index: u64, hash: &Hash) -> bool {
+        let place = self.places.get(&index);
+        place.is_some_and(|place| place.chunk.hash != *hash && (!place.is_found || self.size.is_some()))
+    }
+
     /// The chunks that are here, in order.
     pub fn chunks(&self) -> impl Iterator<Item = (u64, Chunk)> {
         self.places.iter().filter(|(_, place)| place.is_written).map(|(&index, place)| (index, place.chunk))

@@ -101,7 +101,7 @@ fn every_client_asks_for_a_chunk_where_the_nodes_keep_it_in_memory() {
         slot
     };
     let replicas: Vec<NodeId> = (0..3).filter_map(|slot| router().node(Slot(slot))).collect();
-    let quorum = Quorum::new(&PartitionLayout { config: ConfigVersion(1), replicas, next: None });
+    let quorum = Quorum::new(&PartitionLayout::new(ConfigVersion(1), replicas));
     assert_ne!(quorum.home_of(0), quorum.home_of(1));
     for (chunk, random) in (0..7).flat_map(|chunk| (0..4).map(move |random| (chunk, random))) {
         let mut router = router();

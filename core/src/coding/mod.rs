@@ -7,6 +7,6 @@ mod code;
 mod rules;
 mod slots;
 
-pub use code::Code;
-pub use rules::{Arrival, Claim, Form, LocalBody, Need, Replica};
-pub use slots::{Coding, Slot, Slots};
+pub use code::{Code, check_one_disk, parse_setting};
+pub use rules::{Arrival, Claim, Form, LocalBody, Need, Replica, Seal};
+pub use slots::{Coding, Position, Slot, Slots};

@@ -3,11 +3,13 @@
 //! A replica decides while it holds the upload's claim, by the newest config that it knows. It may first poll the voters with one
 //! of two questions: *holds* or *names*. Questions, answers and the decision must all be of one config.
 
-use super::{Coding, Slot};
-use crate::ids::NodeId;
+use super::{Coding, Position, Slot};
+use crate::ids::{NodeId, UploadId};
 use crate::placement::PartitionLayout;
+use crate::record::Record;
 use crate::register::Quorum;
-use crate::term::{Ballot, ConfigVersion};
+use crate::term::{Ballot, ConfigVersion, Version};
+use crate::versions::version_of;
 
 /// What a replica's durable file of a body contains.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -19,9 +21,10 @@ pub enum Form {
 }
 
 /// What a replica is doing under an upload's claim.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Claim {
     /// Nothing.
+    #[default]
     Free,
     /// Accepting or installing a record that names the body, or shrinking its file.
     Storing,
@@ -30,7 +33,7 @@ pub enum Claim {
 }
 
 /// What a replica has of one body.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LocalBody {
     /// `None`: no sealed file.
     pub file: Option<Form>,
@@ -50,12 +53,26 @@ pub struct LocalBody {
 pub enum Arrival {
     /// It is chosen.
     Install,
-    /// A proposal whose upload *and seal* a local record of the key names already. The seal is the ballot at which a leader
-    /// decided the put that brought the body. Neither the upload nor the op id will do: a put may be tried again after other
-    /// replicas have deleted their shards.
+    /// A proposal whose [`Seal`] a local record of the key has already.
     CarriedOn,
     /// Any other proposal, with its ballot's config.
     Proposal(ConfigVersion),
+}
+
+/// An upload, and the ballot at which a leader made it a key's current body. The upload alone will not do, nor will the op id: a put
+/// may be tried again after other replicas have deleted their shards.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Seal {
+    upload: UploadId,
+    version: Version,
+}
+
+impl Seal {
+    /// The seal of a key's record or of a version's copy. `None`: it names no upload.
+    pub fn of(record: &Record) -> Option<Self> {
+        let object = record.object()?;
+        Some(Self { upload: object.body().upload()?, version: version_of(object).unwrap_or(record.version) })
+    }
 }
 
 /// What must be true before a replica stores a record. A full copy always suffices.
@@ -75,21 +92,32 @@ pub struct Replica {
     me: NodeId,
     place: PartitionLayout,
     quorum: Quorum,
-    coding: Coding,
 }
 
 impl Replica {
-    /// `place` and `coding` are of one config. `me` need not be a voter.
-    pub fn new(me: NodeId, place: &PartitionLayout, coding: &Coding) -> Self {
-        Self { me, place: place.clone(), quorum: Quorum::new(place), coding: coding.clone() }
+    /// `me` need not be a voter.
+    pub fn new(me: NodeId, place: &PartitionLayout) -> Self {
+        Self { me, place: place.clone(), quorum: Quorum::new(place) }
+    }
+
+    /// The partition in the config that this view is of.
+    pub fn place(&self) -> &PartitionLayout {
+        &self.place
+    }
+
+    /// The partition's voters.
+    pub fn quorum(&self) -> &Quorum {
+        &self.quorum
+    }
+
+    /// The shard that this replica stores. `None`: it stores full copies.
+    pub fn position(&self) -> Option<Position> {
+        self.place.coding.position_of(self.me)
     }
 
     /// The smallest file that this replica may have of a body that it names.
     pub fn form(&self) -> Form {
-        match &self.coding {
-            Coding::On(slots) => slots.of(self.me).map_or(Form::Full, Form::Shard),
-            Coding::Off | Coding::Converting => Form::Full,
-        }
+        self.position().map_or(Form::Full, |position| Form::Shard(position.slot))
     }
 
     /// Whether a file has that form, or is a full copy. A node that returns may have another slot's shard.
@@ -131,7 +159,7 @@ impl Replica {
 
     /// Whether other replicas may rely on this one's files, so that it must poll them before it deletes one.
     pub fn is_relied_on(&self) -> bool {
-        self.coding != Coding::Off && self.quorum.contains(self.me)
+        self.place.coding != Coding::Off && self.quorum.contains(self.me)
     }
 
     /// Rule 4: whether a replica that [is relied on](Self::is_relied_on) may delete its last file of a body that it does not name.
@@ -165,7 +193,7 @@ impl Replica {
         let replicas = &self.place.replicas;
         let mut staying = replicas.iter().filter(|node| self.place.goal().contains(node));
         let has_majority = 2 * replicas.iter().filter(|node| is_known(**node)).count() > replicas.len();
-        has_majority && (self.coding == Coding::Off || staying.all(|node| is_known(*node)))
+        has_majority && (self.place.coding == Coding::Off || staying.all(|node| is_known(*node)))
     }
 
     /// Rule 5: whether a body lets this replica report that it has caught up, for the end of a move or of a conversion.
@@ -173,7 +201,7 @@ impl Replica {
     /// A key's registers are compared at different moments, so a body that moves between them can escape both comparisons. The
     /// other replicas carry it on without a poll, and would then rely on a shard that this one has never got.
     pub fn has_caught_up(&self, body: &LocalBody) -> bool {
-        let may_have_escaped = self.coding != Coding::Off && body.lacks_version;
+        let may_have_escaped = self.place.coding != Coding::Off && body.lacks_version;
         (!body.is_named || self.covers(body.file)) && !may_have_escaped
     }
 }

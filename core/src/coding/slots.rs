@@ -8,9 +8,10 @@ use crate::ids::NodeId;
 use crate::placement::PartitionLayout;
 
 /// How a partition stores large bodies in one config. It changes only with the config, and between `Off` and `On` only through `Converting`.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Coding {
     /// Every replica has a full copy.
+    #[default]
     Off,
     /// Replicas may rely on each other's shards.
     On(Slots),
@@ -23,6 +24,15 @@ pub enum Coding {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Slot(pub u8);
 
+/// Which shard of which code a file or a piece is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Position {
+    /// The code.
+    pub code: Code,
+    /// Below the code's number of shards.
+    pub slot: Slot,
+}
+
 /// Every voter's slot. The replicas have each slot once, and so have the next replicas.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Slots {
@@ -30,7 +40,44 @@ pub struct Slots {
     by_node: BTreeMap<NodeId, Slot>,
 }
 
+impl Coding {
+    /// The code, while replicas may rely on shards.
+    pub fn code(&self) -> Option<Code> {
+        if let Self::On(slots) = self { Some(slots.code) } else { None }
+    }
+
+    /// The shard that a node stores. `None`: it stores full copies, or is no voter.
+    pub fn position_of(&self, node: NodeId) -> Option<Position> {
+        let Self::On(slots) = self else { return None };
+        Some(Position { code: slots.code, slot: slots.of(node)? })
+    }
+
+    /// The coding of the partition's next config. Replicas that lack a slot, or are another number, must restore full copies.
+    pub(crate) fn followed_by(&self, place: &PartitionLayout) -> Self {
+        let Self::On(slots) = self else { return self.clone() };
+        slots.followed_by(place).map_or(Self::Converting, Self::On)
+    }
+
+    /// The bytes that tell this coding from others in the hash of a config. They are empty for `Off`, as in earlier releases.
+    pub(crate) fn tag(&self) -> Vec<u8> {
+        match self {
+            Self::Off => Vec::new(),
+            Self::Converting => Vec::from([0]),
+            Self::On(Slots { code, by_node }) => {
+                [code.replication()].into_iter().chain(by_node.values().map(|slot| slot.0)).collect()
+            }
+        }
+    }
+}
+
 impl Slots {
+    /// The slots of a stored layout. `None`: the replicas, or the next ones, do not have each slot once.
+    pub fn new(code: Code, by_node: BTreeMap<NodeId, Slot>, place: &PartitionLayout) -> Option<Self> {
+        let is_in_range = by_node.values().all(|slot| usize::from(slot.0) < code.shards());
+        let slots = Self { code, by_node };
+        (is_in_range && slots.followed_by(place).as_ref() == Some(&slots)).then_some(slots)
+    }
+
     /// The slots of a partition that becomes coded. `None`: it moves, or has not one replica for each shard.
     pub fn first(code: Code, place: &PartitionLayout) -> Option<Self> {
         let by_node = place.replicas.iter().copied().zip((0..).map(Slot)).collect();
@@ -79,7 +126,7 @@ mod tests {
 
     fn place(replicas: &[u128], next: Option<&[u128]>) -> PartitionLayout {
         let ids = |ids: &[u128]| Vec::from_iter(ids.iter().copied().map(NodeId));
-        PartitionLayout { config: ConfigVersion(1), replicas: ids(replicas), next: next.map(ids) }
+        PartitionLayout { next: next.map(ids), ..PartitionLayout::new(ConfigVersion(1), ids(replicas)) }
     }
 
     fn first() -> Slots {

@@ -8,6 +8,7 @@ use super::layout::{Layout, Leaving, Member, PartitionLayout};
 use super::leaders::Leaders;
 use super::plan::{PlanError, check, replicas_of};
 use super::targets::Targets;
+use crate::coding::Coding;
 use crate::ids::{NodeId, Partition};
 use crate::sometimes;
 
@@ -57,6 +58,7 @@ pub fn next_layout_sparing(
         cluster: layout.cluster,
         version: layout.version,
         replication,
+        code: layout.code.filter(|code| code.replication() == replication),
         paused: layout.paused,
         nodes: nodes.clone(),
         partitions: partitions.collect(),
@@ -163,8 +165,15 @@ impl PartitionLayout {
     /// than that of any other successor: where the registry was set back to an older copy, this place is followed
     /// twice, and a promise that is given under the one must not count in majorities of the other.
     pub fn followed_by(&self, replicas: Vec<NodeId>, next: Option<Vec<NodeId>>) -> Self {
-        let config = self.config.next(replicas.iter().chain(next.iter().flatten()), replicas.len());
-        Self { config, replicas, next }
+        let place = Self { next, ..Self::new(self.config, replicas) };
+        place.followed_with(self.coding.followed_by(&place))
+    }
+
+    /// Its successor on the same nodes, with this coding.
+    pub(super) fn followed_with(&self, coding: Coding) -> Self {
+        let nodes = self.replicas.iter().chain(self.next.iter().flatten());
+        let config = self.config.next_tagged(nodes, self.replicas.len(), &coding.tag());
+        Self { config, replicas: self.replicas.clone(), next: self.next.clone(), coding }
     }
 }
 

@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 
 use super::change::{has_majority, is_same};
 use super::layout::{Layout, PartitionLayout};
+use crate::coding::Coding;
 use crate::ids::{NodeId, Partition};
 use crate::term::ConfigVersion;
 
@@ -57,7 +58,11 @@ impl Layout {
                 () => continue,
             };
             let (replicas, bound_for) = (wins.replicas.clone(), wins.next.clone());
-            let highest = PartitionLayout { config: config.max(lost.config), ..wins.clone() };
+            let mut highest = PartitionLayout { config: config.max(lost.config), ..wins.clone() };
+            if place.coding != lost.coding && !place.leads_to(lost) {
+                // Replicas may have the shards of either side.
+                highest.coding = Coding::Converting;
+            }
             *place = highest.followed_by(replicas, bound_for);
         }
         known.values().for_each(|layout| next.keep_holders_of(layout));

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::coding::{Code, Coding};
 use crate::ids::{NodeId, Partition};
 use crate::partition_set::PartitionSet;
 use crate::term::ConfigVersion;
@@ -46,6 +47,15 @@ pub struct PartitionLayout {
     pub replicas: Vec<NodeId>,
     /// While it moves: the nodes that will hold it. Majorities of both are needed.
     pub next: Option<Vec<NodeId>>,
+    /// How it stores large bodies.
+    pub coding: Coding,
+}
+
+impl PartitionLayout {
+    /// A partition that neither moves nor is coded.
+    pub fn new(config: ConfigVersion, replicas: Vec<NodeId>) -> Self {
+        Self { config, replicas, next: None, coding: Coding::Off }
+    }
 }
 
 /// The whole cluster's placement. Changed only by compare-and-swap in the registry.
@@ -57,6 +67,8 @@ pub struct Layout {
     pub version: u64,
     /// Replicas each partition should have.
     pub replication: u8,
+    /// The erasure code that each partition should have. `replication` is then its number of shards.
+    pub code: Option<Code>,
     /// An operator wants nothing to move for now: no move begins, and none goes on.
     pub paused: bool,
     /// The members.

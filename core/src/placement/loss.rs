@@ -6,7 +6,9 @@ use alloc::vec::Vec;
 
 use super::change::has_majority;
 use super::layout::{Layout, Leaving, PartitionLayout};
+use crate::coding::Coding;
 use crate::ids::{NodeId, Partition};
+use crate::partition_set::PartitionSet;
 
 /// What nodes have taken with them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -65,6 +67,15 @@ impl Layout {
             next.queued.remove(&partition);
         }
         (next, loss)
+    }
+
+    /// The partitions that have too few shards without the `lost` nodes. Only bodies with a full copy stay readable there.
+    pub fn undecodable_without(&self, lost: &BTreeSet<NodeId>) -> PartitionSet {
+        let is_undecodable = |partition: &Partition| {
+            let place = self.partition(*partition);
+            place.coding != Coding::Off && !has_majority(&place.replicas, |node| !lost.contains(&node))
+        };
+        Partition::all().filter(is_undecodable).collect()
     }
 
     /// Whether an operator has declared this node lost.

@@ -8,9 +8,11 @@
 //! one that follows both. Where most copies of something are gone for good, `loss` goes on with those that are left.
 //! `restore` keeps layouts from data folders that are older than they are. `repair` decides when an absent node is given
 //! up, `spread` whether its replacement waits for that repair, and `stop` whether nodes may be stopped.
+//! `conversion` turns erasure coding on and off.
 
 mod assign;
 mod change;
+mod conversion;
 mod fewest;
 mod fork;
 mod index_sharing;
@@ -30,6 +32,7 @@ mod waves;
 mod zones;
 
 pub use change::{has_majority, next_layout, next_layout_sparing};
+pub use conversion::{Conversion, PartitionBytes, SpacePlan, check_code, first_coded_layout};
 pub use index_sharing::IndexSharing;
 pub use layout::{Layout, Leaving, Member, PartitionLayout};
 pub use loss::Loss;

@@ -8,6 +8,7 @@ use super::assign::assign;
 use super::layout::{Layout, Member, PartitionLayout, short_hash};
 use super::leaders::Leaders;
 use super::targets::Targets;
+use crate::coding::Code;
 use crate::ids::{NodeId, Partition};
 use crate::term::ConfigVersion;
 
@@ -29,6 +30,20 @@ pub enum PlanError {
         /// Nodes there are.
         have: usize,
     },
+    /// An erasure code needs a node for each shard.
+    TooFewForCode {
+        /// The code.
+        code: Code,
+        /// Nodes there are.
+        have: usize,
+    },
+    /// The loss of one zone would take more shards than the code survives.
+    CrowdedCode {
+        /// The code.
+        code: Code,
+        /// The most shards that one zone would have.
+        most_in_a_zone: usize,
+    },
     /// A node's capacity is 0.
     NoCapacity {
         /// Whose.
@@ -47,6 +62,19 @@ impl fmt::Display for PlanError {
                 "{needed} replicas need {needed} nodes and there are {have}: start {} more, or choose a replication \
                  factor of at most {have}",
                 needed - have
+            ),
+            Self::TooFewForCode { code, have } => write!(
+                f,
+                "coding {code} needs {} disks and there are {have}: add {} more, or choose a narrower code",
+                code.shards(),
+                code.shards() - have
+            ),
+            Self::CrowdedCode { code, most_in_a_zone } => write!(
+                f,
+                "coding {code} survives the loss of {parity} shards, and one zone would have {most_in_a_zone}: use {} \
+                 zones with {parity} disks each, or more zones",
+                code.zones_min(),
+                parity = code.parity_shards()
             ),
             Self::NoCapacity { node } => {
                 write!(f, "node {node} has capacity 0: give it at least 1 byte, or leave it out")
@@ -72,7 +100,7 @@ pub fn first_layout(nodes: &BTreeMap<NodeId, Member>, replication: u8) -> Result
         .zip(&holders)
         .map(|(partition, holders)| {
             let replicas = replicas_of(&targets, partition, leaders.of(partition), holders);
-            PartitionLayout { config: ConfigVersion(1), replicas, next: None }
+            PartitionLayout::new(ConfigVersion(1), replicas)
         })
         .collect();
     let mut cluster = blake3::Hasher::new();
@@ -83,6 +111,7 @@ pub fn first_layout(nodes: &BTreeMap<NodeId, Member>, replication: u8) -> Result
         cluster: short_hash(&cluster),
         version: 1,
         replication,
+        code: None,
         paused: false,
         queued: BTreeMap::new(),
         nodes: nodes.clone(),

@@ -101,6 +101,7 @@ mod tests {
         let [one, two, three] = [1, 2, 3].map(NodeId);
         let place = PartitionLayout {
             config: ConfigVersion(2),
+            coding: Default::default(),
             replicas: vec![one, two, three],
             next: Some(vec![one, two, ME]),
         };

@@ -141,7 +141,7 @@ proptest! {
     #[test]
     fn a_majority_has_what_most_replicas_have(held in prop::collection::vec(prop::collection::btree_set(0..12_u64, 0..12), 3)) {
         let nodes = [1, 2, 3].map(NodeId);
-        let place = PartitionLayout { config: ConfigVersion(1), replicas: nodes.to_vec(), next: None };
+        let place = PartitionLayout::new(ConfigVersion(1), nodes.to_vec());
         let lists = nodes.into_iter().zip(held.iter().map(|chunks| ranges(chunks.iter().copied()))).collect();
         let found = held_by_majority(&Quorum::new(&place), &lists);
         let expected = (0..12).filter(|index| held.iter().filter(|chunks| chunks.contains(index)).count() >= 2);

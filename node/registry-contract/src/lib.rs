@@ -101,11 +101,12 @@ pub fn node(zone: &str) -> NodeEntry {
 
 pub fn layout(version: u64, zone: &str) -> Layout {
     let ids = [NodeId(1 << 120), NodeId(2 << 120), NodeId(3 << 120)];
-    let place = |_| PartitionLayout { config: ConfigVersion(version), replicas: ids.to_vec(), next: None };
+    let place = |_| PartitionLayout::new(ConfigVersion(version), ids.to_vec());
     Layout {
         cluster: 5,
         version,
         replication: 3,
+        code: None,
         paused: false,
         queued: BTreeMap::new(),
         nodes: ids.map(|id| (id, Member { zone: zone.into(), capacity: 1, leaving: None })).into(),

@@ -44,7 +44,7 @@ pub(super) struct Config {
 /// The first replicas are the nodes from 0 on. Coding starts off if the first changes turn it on.
 pub(super) fn configs(code: Code, changes: &[Change]) -> Vec<Config> {
     let replicas = Vec::from_iter((0..code.shards() as u8).map(id));
-    let mut place = PartitionLayout { config: version(0), replicas, next: None };
+    let mut place = PartitionLayout::new(version(0), replicas);
     let mut coding = match changes {
         [Change::TurnOn, ..] | [Change::Convert, Change::TurnOn, ..] => Coding::Off,
         _ => Coding::On(Slots::first(code, &place).unwrap()),
@@ -86,9 +86,10 @@ impl Config {
 
     fn new(place: &PartitionLayout, coding: &Coding, next: Option<Change>) -> Self {
         let quorum = Quorum::new(place);
+        let coded = PartitionLayout { coding: coding.clone(), ..place.clone() };
         let replicas = Quorum::new(&PartitionLayout { next: None, ..place.clone() });
         Self {
-            views: (0..NODES_MAX as u8).map(|node| Replica::new(id(node), place, coding)).collect(),
+            views: (0..NODES_MAX as u8).map(|node| Replica::new(id(node), &coded)).collect(),
             quorums: smallest(|nodes| quorum.is_majority(|node| has(nodes, node))),
             majorities: smallest(|nodes| replicas.is_majority(|node| has(nodes, node))),
             place: place.clone(),

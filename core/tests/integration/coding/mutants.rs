@@ -125,7 +125,7 @@ impl Rules<'_> {
 
     pub(super) fn has_compared_enough(&self, sources: Nodes) -> bool {
         if self.is(Mutant::CompareWithMajority) {
-            let uncoded = Replica::new(id(self.node as u8), &self.config().place, &Coding::Off);
+            let uncoded = Replica::new(id(self.node as u8), &self.config().place);
             return uncoded.has_compared_enough(|node| has(sources, node));
         }
         self.replica().has_compared_enough(|node| has(sources, node))

@@ -15,6 +15,7 @@ fn layout(replicas: &[Vec<NodeId>]) -> Layout {
     let partitions = Partition::all()
         .map(|partition| PartitionLayout {
             config: ConfigVersion(1),
+            coding: Default::default(),
             replicas: replicas[partition.index() % replicas.len()].clone(),
             next: None,
         })
@@ -23,6 +24,7 @@ fn layout(replicas: &[Vec<NodeId>]) -> Layout {
         cluster: 0,
         version: 1,
         replication: 3,
+        code: None,
         paused: false,
         nodes: Default::default(),
         partitions,

@@ -4,6 +4,7 @@
 
 mod balance;
 mod change;
+mod conversion;
 mod first;
 mod least;
 mod movement;

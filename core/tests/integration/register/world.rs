@@ -239,6 +239,7 @@ pub fn quorum(config: u64, replicas: &[usize], next: Option<&[usize]>) -> Arc<Qu
     let list = |numbers: &[usize]| numbers.iter().map(|number| node(*number)).collect();
     Arc::new(Quorum::new(&PartitionLayout {
         config: ConfigVersion(config),
+        coding: Default::default(),
         replicas: list(replicas),
         next: next.map(list),
     }))

@@ -19,14 +19,19 @@
 //! or `"away"`. A lost node is drained, as releases up to 0.3.0 read it, and has `"lost":true`.
 //! A partition that waits for its turn to move has `"queued"` in place of `"next"`.
 //! While nothing is to move, `"paused":true` stands beside the replication.
+//!
+//! A layout that uses erasure coding has format 2, which earlier releases refuse. The wanted code is `"coding":"4+2"`, beside the
+//! replication. A partition has `"coding":"converting"`, or its code and `"slots"`: one for each replica, then for each newcomer.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use holdfast_core::coding::{Coding, Slot, Slots};
 use holdfast_core::error::Invalid;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::{Layout, Leaving, Member, PartitionLayout};
+use holdfast_core::register::Quorum;
 use holdfast_core::term::ConfigVersion;
 use serde::{Deserialize, Serialize};
 
@@ -37,8 +42,10 @@ use super::store::VALUE_BYTES_MAX;
 pub const NODES_MAX: usize = 1000;
 /// Most replicas of one partition: more cost every write more than they can give.
 pub const REPLICAS_MAX: usize = 15;
-/// The only format so far.
+/// Without erasure coding.
 const FORMAT: u32 = 1;
+const FORMAT_CODED: u32 = 2;
+const CONVERTING: &str = "converting";
 /// Fewest digits of a label.
 const LABEL_DIGITS_MIN: usize = 4;
 
@@ -50,6 +57,8 @@ struct LayoutJson<'a> {
     cluster: Cow<'a, str>,
     version: u64,
     replication: u8,
+    #[serde(default)]
+    coding: Option<String>,
     #[serde(default)]
     paused: bool,
     nodes: BTreeMap<String, MemberJson>,
@@ -85,6 +94,10 @@ struct PartitionJson<'a> {
     next: Option<Vec<Label<'a>>>,
     #[serde(default, borrow, skip_serializing_if = "Option::is_none")]
     queued: Option<Vec<Label<'a>>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    coding: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    slots: Vec<u8>,
 }
 
 /// There are thousands in a layout: they are not copied.
@@ -136,9 +149,11 @@ pub fn encode_layout(layout: &Layout) -> Result<String, Invalid> {
     let mut text = String::with_capacity(80 * layout.partitions.len());
     let Layout { cluster, version, replication, .. } = layout;
     let paused = if layout.paused { "\"paused\":true," } else { "" };
+    let format = if layout.uses_coding() { FORMAT_CODED } else { FORMAT };
+    let coding = layout.code.map(|code| format!("\"coding\":\"{code}\",")).unwrap_or_default();
     writeln!(
         text,
-        "{{\n\"format\":{FORMAT},\"cluster\":\"{cluster:016x}\",\"version\":{version},\"replication\":{replication},{paused}\n\"nodes\":{{"
+        "{{\n\"format\":{format},\"cluster\":\"{cluster:016x}\",\"version\":{version},\"replication\":{replication},{coding}{paused}\n\"nodes\":{{"
     )
     .expect("a String takes all");
     for (index, (id, member)) in layout.nodes.iter().enumerate() {
@@ -160,6 +175,12 @@ pub fn encode_layout(layout: &Layout) -> Result<String, Invalid> {
             replicas: names(&place.replicas),
             next: place.next.as_deref().map(names),
             queued: layout.queued.get(&partition).map(|goal| names(goal)),
+            coding: match &place.coding {
+                Coding::Off => None,
+                Coding::Converting => Some(CONVERTING.to_owned()),
+                Coding::On(slots) => Some(slots.code().to_string()),
+            },
+            slots: slots_of(place),
         };
         let comma = if partition.number() + 1 < Partition::COUNT { "," } else { "" };
         writeln!(text, "{}{comma}", line(&json)).expect("a String takes all");
@@ -180,12 +201,13 @@ pub fn decode_layout(json: &str) -> Result<Layout, Invalid> {
         return Err(Invalid::owned(format!("the layout is longer than {VALUE_BYTES_MAX} bytes")));
     }
     let json: LayoutJson = match serde_json::from_str(json) {
-        Ok(LayoutJson { format, .. }) if format != FORMAT => {
-            return Err(other_format("the layout", format, FORMAT));
+        Ok(LayoutJson { format, .. }) if ![FORMAT, FORMAT_CODED].contains(&format) => {
+            return Err(other_format("the layout", format, FORMAT_CODED));
         }
         Ok(layout) => layout,
         Err(error) => {
-            check_format(json, FORMAT, "the layout")?;
+            check_format(json, FORMAT, "the layout")
+                .or_else(|_| check_format(json, FORMAT_CODED, "the layout"))?;
             return Err(Invalid::owned(format!("the layout cannot be read: {error}")));
         }
     };
@@ -216,11 +238,10 @@ pub fn decode_layout(json: &str) -> Result<Layout, Invalid> {
                 place.partition
             )));
         }
-        partitions.push(PartitionLayout {
-            config: ConfigVersion(place.config),
-            replicas: ids(&place.replicas)?,
-            next: place.next.as_deref().map(ids).transpose()?,
-        });
+        let mut decoded = PartitionLayout::new(ConfigVersion(place.config), ids(&place.replicas)?);
+        decoded.next = place.next.as_deref().map(ids).transpose()?;
+        decoded.coding = coding_of(place, &decoded)?;
+        partitions.push(decoded);
         if let Some(goal) = &place.queued {
             queued.insert(Partition::new(place.partition)?, ids(goal)?);
         }
@@ -230,9 +251,31 @@ pub fn decode_layout(json: &str) -> Result<Layout, Invalid> {
     let cluster = u64::from_str_radix(cluster, 16).map_err(|_| {
         Invalid::owned(format!("the layout's cluster is {:?}: it must be 16 hex digits", json.cluster))
     })?;
-    let layout = Layout { cluster, version, replication, paused, nodes, partitions, queued };
+    let code = json.coding.as_deref().map(str::parse).transpose()?;
+    let layout = Layout { cluster, version, replication, code, paused, nodes, partitions, queued };
     check_layout(&layout)?;
     Ok(layout)
+}
+
+fn slots_of(place: &PartitionLayout) -> Vec<u8> {
+    let Coding::On(slots) = &place.coding else { return Vec::new() };
+    Quorum::new(place).voters().iter().filter_map(|node| Some(slots.of(*node)?.0)).collect()
+}
+
+fn coding_of(json: &PartitionJson<'_>, place: &PartitionLayout) -> Result<Coding, Invalid> {
+    let code = match json.coding.as_deref() {
+        None => return Ok(Coding::Off),
+        Some(CONVERTING) => return Ok(Coding::Converting),
+        Some(code) => code.parse()?,
+    };
+    let by_node =
+        Quorum::new(place).voters().iter().copied().zip(json.slots.iter().copied().map(Slot)).collect();
+    Slots::new(code, by_node, place).map(Coding::On).ok_or_else(|| {
+        Invalid::owned(format!(
+            "the replicas of partition {} do not have each slot of {code} once",
+            json.partition
+        ))
+    })
 }
 
 /// The rules every layout keeps, whoever made it.
@@ -249,6 +292,12 @@ pub fn check_layout(layout: &Layout) -> Result<(), Invalid> {
     if layout.replication == 0 || usize::from(layout.replication) > REPLICAS_MAX {
         return Err(Invalid::owned(format!(
             "the layout has replication {}: 1 to {REPLICAS_MAX} are possible",
+            layout.replication
+        )));
+    }
+    if let Some(code) = layout.code.filter(|code| code.replication() != layout.replication) {
+        return Err(Invalid::owned(format!(
+            "the layout has coding {code} with replication {}",
             layout.replication
         )));
     }
@@ -356,6 +405,7 @@ mod tests {
         let ids: Vec<NodeId> = (0..nodes).map(|n| NodeId((n + 1) * 0x1111_0000_0000_0000_0000)).collect();
         let place = |p: Partition| PartitionLayout {
             config: ConfigVersion(1),
+            coding: Default::default(),
             replicas: (0..replicas).map(|r| ids[(p.index() + r) % ids.len()]).collect(),
             next: p.number().is_multiple_of(100).then(|| ids[..replicas].to_vec()),
         };
@@ -363,6 +413,7 @@ mod tests {
             cluster: 0xf00d,
             version: 3,
             replication: u8::try_from(replicas).unwrap(),
+            code: None,
             paused: false,
             nodes: ids
                 .iter()
@@ -384,6 +435,35 @@ mod tests {
     }
 
     #[test]
+    fn a_coded_layout_has_format_2_and_each_slot_once() {
+        let nodes = layout(4, 3)
+            .nodes
+            .into_iter()
+            .map(|(id, member)| (id, Member { zone: id.to_string(), ..member }));
+        let mut coded =
+            holdfast_core::placement::first_coded_layout(&nodes.collect(), "2+1".parse().unwrap()).unwrap();
+        let replicas = coded.partitions[0].replicas.clone();
+        let newcomer = *coded.nodes.keys().find(|id| !replicas.contains(id)).unwrap();
+        coded.partitions[0] =
+            coded.partitions[0].followed_by(replicas.clone(), Some(vec![newcomer, replicas[0], replicas[2]]));
+        coded.partitions[1].coding = Coding::Converting;
+        let json = encode_layout(&coded).unwrap();
+        assert_eq!(decode_layout(&json).unwrap(), coded);
+        for part in [
+            r#""format":2"#,
+            r#""replication":3,"coding":"2+1","#,
+            r#""coding":"2+1","slots":[0,1,2,1]}"#,
+            r#""coding":"converting"}"#,
+        ] {
+            assert!(json.contains(part), "{part}");
+        }
+        for wrong in ["[0,1,1,1]", "[0,1,2,0]", "[0,1,2]", "[0,3,2,3]"] {
+            assert!(decode_layout(&json.replacen("[0,1,2,1]", wrong, 1)).is_err(), "{wrong}");
+        }
+        assert!(decode_layout(&json.replacen("\"replication\":3", "\"replication\":4", 1)).is_err());
+    }
+
+    #[test]
     fn format_1_looks_like_this() {
         let mut small = Layout { queued: BTreeMap::new(), ..layout(1, 1) };
         small.nodes =
@@ -391,6 +471,7 @@ mod tests {
         for place in &mut small.partitions {
             *place = PartitionLayout {
                 config: ConfigVersion(1),
+                coding: Default::default(),
                 replicas: vec![NodeId(0x5f02 << 112)],
                 next: None,
             };
@@ -411,7 +492,7 @@ mod tests {
         let replicas = &good[first..line_end];
         let label = &replicas[replicas.find("[\"").unwrap() + 2..replicas.find("\",").unwrap()];
         for (what, bad) in [
-            ("a newer format", good.replacen("\"format\":1", "\"format\":2", 1)),
+            ("a newer format", good.replacen("\"format\":1", "\"format\":3", 1)),
             ("no partition 0", good.replacen(replicas, "", 1)),
             (
                 "an unknown label",
@@ -479,7 +560,7 @@ mod tests {
         layout.nodes =
             [a, b].map(|id| (id, Member { zone: String::new(), capacity: 1, leaving: None })).into();
         for place in &mut layout.partitions {
-            *place = PartitionLayout { config: ConfigVersion(1), replicas: vec![b, a], next: None };
+            *place = PartitionLayout::new(ConfigVersion(1), vec![b, a]);
         }
         let json = encode_layout(&layout).unwrap();
         assert!(json.contains("[\"abcdef02\",\"abcdef01\"]"));

@@ -73,11 +73,12 @@ mod tests {
 
     fn layout(version: u64) -> Layout {
         let id = NodeId(7 << 100);
-        let place = PartitionLayout { config: ConfigVersion(1), replicas: vec![id], next: None };
+        let place = PartitionLayout::new(ConfigVersion(1), vec![id]);
         Layout {
             cluster: 5,
             version,
             replication: 1,
+            code: None,
             paused: false,
             queued: [].into(),
             nodes: [(id, Member { zone: "a".into(), capacity: 9, leaving: None })].into(),
