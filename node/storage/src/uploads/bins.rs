@@ -2,21 +2,22 @@
 //! the old name, which hides the new one and is moved again.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use holdfast_core::ids::UploadId;
 use holdfast_core::sometimes;
 use parking_lot::Mutex;
 
-use super::files::{self, Joined, if_found};
+use super::files::{self, Joined, Located, if_found};
 use super::places::{BINS_FOLDER, Place, Places};
-use super::{UploadError, Uploads};
+use super::{Kind, UploadError, Uploads};
 use crate::disk::{is_disk_full, is_out_of_files};
 
 /// The state of the moves.
 #[derive(Default)]
 pub(super) struct Bins {
     /// The plain files that have both names. A removal takes its upload out: the id may be created again before the move ends.
-    pub(super) linked: Mutex<BTreeSet<UploadId>>,
+    pub(super) linked: Mutex<BTreeSet<(UploadId, Kind)>>,
     /// The bins whose own names are known to be durable.
     durable: Mutex<BTreeSet<Place>>,
 }
@@ -25,6 +26,7 @@ pub(super) struct Bins {
 #[derive(Debug)]
 pub struct Linked {
     id: UploadId,
+    kind: Kind,
     source: Place,
 }
 
@@ -67,7 +69,7 @@ impl Uploads {
     /// Whether an upload has a file outside its bin.
     pub async fn is_outside_bin(&self, id: UploadId) -> Result<bool, UploadError> {
         let places = self.places.clone();
-        self.perform(move || Ok(files::locate(&places, id, false)?.place != places.bin_of(id))).await
+        self.perform(move || Ok(next_to_move(&places, id)?.1.place != places.bin_of(id))).await
     }
 
     /// Begins to move a plain file, or moves a joined upload entirely. Nobody else may change the upload meanwhile.
@@ -80,7 +82,7 @@ impl Uploads {
         let places = self.places.clone();
         let bins = self.bins.clone();
         self.perform(move || {
-            let found = match files::locate(&places, id, false) {
+            let (kind, found) = match next_to_move(&places, id) {
                 Err(UploadError::Absent) => return Ok(Linking::Done),
                 Err(UploadError::Damaged(_)) => return Ok(Linking::Stays),
                 found => found?,
@@ -92,17 +94,17 @@ impl Uploads {
             }
             // A crash may have left an earlier attempt, or brought back an earlier file of this id.
             for hidden in places.of(id).filter(|place| *place > source) {
-                files::remove_from(&places, hidden, id)?;
+                files::remove_as(&places, hidden, id, kind)?;
             }
             places.disk.create_dir(&bin.folder())?;
             if found.is_joined {
                 return bins.move_joined(&places, source, id);
             }
-            if !link(&places, &source.file(id), &bin.file(id))? {
+            if !link(&places, &source.file_as(id, kind), &bin.file_as(id, kind))? {
                 return Ok(Linking::Stays);
             }
-            bins.linked.lock().insert(id);
-            Ok(Linking::Linked(Linked { id, source }))
+            bins.linked.lock().insert((id, kind));
+            Ok(Linking::Linked(Linked { id, kind, source }))
         })
         .await
     }
@@ -119,13 +121,13 @@ impl Uploads {
     }
 
     /// Ends a move, after [`Self::sync_bins`]. Nobody else may change the upload meanwhile.
-    pub async fn unlink_source(&self, Linked { id, source }: Linked) -> Result<(), UploadError> {
-        if !self.bins.linked.lock().remove(&id) {
+    pub async fn unlink_source(&self, Linked { id, kind, source }: Linked) -> Result<(), UploadError> {
+        if !self.bins.linked.lock().remove(&(id, kind)) {
             return Ok(());
         }
         sometimes!("a named file has moved into its bin");
         let places = self.places.clone();
-        self.perform(move || files::remove_from(&places, source, id)).await
+        self.perform(move || files::remove_as(&places, source, id, kind)).await
     }
 
     /// Makes the ends of moves durable. An old name that came back would keep a deleted file as if it were an unfinished upload.
@@ -184,6 +186,22 @@ impl Bins {
         }
         Ok(())
     }
+}
+
+/// The shard if the full copy is absent or in its bin, and otherwise the copy. An upload has both only until one is removed, and is
+/// then moved again.
+fn next_to_move(places: &Arc<Places>, id: UploadId) -> Result<(Kind, Located), UploadError> {
+    let copy = files::locate(places, id, false);
+    let is_done = copy
+        .as_ref()
+        .map_or_else(|error| *error == UploadError::Absent, |copy| copy.place == places.bin_of(id));
+    if is_done {
+        match files::locate_shard(places, id, false) {
+            Err(UploadError::Absent) => {}
+            shard => return Ok((Kind::Shard, shard?)),
+        }
+    }
+    Ok((Kind::Copy, copy?))
 }
 
 /// Returns whether the link was made. Not every file system has hard links, so a refusal is no failure of the disk.

@@ -55,6 +55,11 @@ impl Contents {
         self.arrived.chunks().filter(|(index, _)| !self.doubtful.contains(index))
     }
 
+    /// See [`Arrived::contradicts`].
+    pub(super) fn contradicts(&self, index: u64, hash: &Hash) -> bool {
+        self.arrived.contradicts(index, hash)
+    }
+
     /// How many are here, zeros too.
     pub(super) fn len(&self) -> usize {
         self.arrived.chunks().count()

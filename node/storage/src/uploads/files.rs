@@ -1,7 +1,7 @@
 //! The files of one upload, as one [`DiskFile`]. All of it blocks.
 //!
 //! A plain upload is the file `ID` in one of its [`Places`]. A joined one has its bytes in hard links to its parts, `PART.ID`, and
-//! the rest in its manifest `ID.joined`, after the [`Extents`]. A manifest exists only while its links are durable.
+//! the rest in its manifest `ID.joined`, after the [`Extents`]. A manifest exists only while its links are durable. A shard is `ID-shard`.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -12,7 +12,7 @@ use node_env::DiskFile;
 
 use super::extents::Extents;
 use super::places::{Place, Places};
-use super::{UploadError, unsynced};
+use super::{Kind, UploadError, unsynced};
 use crate::disk::is_disk_full;
 
 /// An open upload, and where it was found.
@@ -39,6 +39,29 @@ pub(super) fn locate(places: &Arc<Places>, id: UploadId, create: bool) -> Result
     Ok(Located { file: places.disk.open(&place.file(id), true)?, place, is_joined: false })
 }
 
+/// The same for the shard.
+pub(super) fn locate_shard(places: &Places, id: UploadId, create: bool) -> Result<Located, UploadError> {
+    for place in places.of(id).filter(|_| places.has_shards()) {
+        if let Some(file) = if_found(places.disk.open(&place.file_as(id, Kind::Shard), false))? {
+            return Ok(Located { file, place, is_joined: false });
+        }
+    }
+    if !create {
+        return Err(UploadError::Absent);
+    }
+    places.mark_shards()?;
+    let place = places.for_new_files();
+    Ok(Located { file: places.disk.open(&place.file_as(id, Kind::Shard), true)?, place, is_joined: false })
+}
+
+/// Opens one of the two files, if it exists.
+pub(super) fn locate_as(places: &Arc<Places>, id: UploadId, kind: Kind) -> Result<Located, UploadError> {
+    match kind {
+        Kind::Copy => locate(places, id, false),
+        Kind::Shard => locate_shard(places, id, false),
+    }
+}
+
 /// Opens an upload that exists.
 pub(super) fn open(places: &Arc<Places>, id: UploadId) -> Result<Box<dyn DiskFile>, UploadError> {
     Ok(locate(places, id, false)?.file)
@@ -49,12 +72,20 @@ pub(super) fn open_manifest(places: &Places, id: UploadId) -> Option<Box<dyn Dis
     places.of(id).find_map(|place| places.disk.open(&place.manifest(id), false).ok())
 }
 
-pub(super) fn remove(places: &Places, id: UploadId) -> Result<(), UploadError> {
+pub(super) fn remove(places: &Places, id: UploadId, kind: Kind) -> Result<(), UploadError> {
     // The hidden names first, so that none of them comes to light.
-    places.of(id).rev().try_for_each(|place| remove_from(places, place, id))
+    places.of(id).rev().try_for_each(|place| remove_as(places, place, id, kind))
 }
 
-/// Removes the files of an upload from one place. A manifest is renamed first and removed last, so that an interrupted removal
+/// Removes one of the two files from one place.
+pub(super) fn remove_as(places: &Places, place: Place, id: UploadId, kind: Kind) -> Result<(), UploadError> {
+    match kind {
+        Kind::Copy => remove_from(places, place, id),
+        Kind::Shard => Ok(if_found(places.disk.remove(&place.file_as(id, kind))).map(drop)?),
+    }
+}
+
+/// Removes the full copy from one place. A manifest is renamed first and removed last, so that an interrupted removal
 /// can be repeated without listing a bin.
 pub(super) fn remove_from(places: &Places, place: Place, id: UploadId) -> Result<(), UploadError> {
     let disk = &*places.disk;

@@ -12,7 +12,7 @@ use node_env::Disk;
 use super::extents::{Extents, PARTS_MAX};
 use super::files::{self, if_found};
 use super::places::{Place, Places};
-use super::{Contents, Footer, LargeBody, Syncs, Upload, UploadError, Uploads, unsynced};
+use super::{Contents, Footer, Kind, LargeBody, Syncs, Upload, UploadError, Uploads, unsynced};
 
 /// One part of a multipart upload.
 #[derive(Clone, Debug)]
@@ -141,8 +141,17 @@ impl Uploads {
         let contents =
             Contents::whole(size, (0..body.shape().chunks()).zip(tree).map(chunk).collect()).into();
         let (sealed, syncs) = (body.clone().into(), Syncs::default());
-        let upload = Arc::new(Upload { file, number, contents, found: None, found_bytes: 0, sealed, syncs });
-        let cell = self.coming.lock().entry(id).or_default().clone();
+        let upload = Arc::new(Upload {
+            file,
+            number,
+            contents,
+            position: Default::default(),
+            found: None,
+            found_bytes: 0,
+            sealed,
+            syncs,
+        });
+        let cell = self.coming.lock().entry((id, Kind::Copy)).or_default().clone();
         cell.get_or_init(async || upload).await;
         Ok(body)
     }

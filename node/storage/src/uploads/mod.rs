@@ -1,4 +1,5 @@
-//! The bytes of large objects on this node's disk: one file for each upload, unless it is joined from parts.
+//! The bytes of large objects on this node's disk: one file for each upload, unless it is joined from parts. With erasure
+//! coding, an upload has a shard instead of that full copy, and for a while both.
 //!
 //! Chunks come in any order and lie at their place in the object. When all are there the upload is sealed: the hash
 //! tree and the owner follow the bytes, and one sync makes all of that durable; the file's name is since it was opened. A
@@ -9,17 +10,22 @@
 //! themselves says which of them a loss of power has left.
 
 mod bins;
+mod coded;
 mod contents;
 mod error;
 mod extents;
 mod files;
 mod folder;
 mod footer;
+mod forms;
 mod join;
 mod joined_tree;
 mod kept_hashes;
+mod piece;
 mod places;
+mod repair;
 mod seal;
+mod shard_file;
 mod stored;
 mod syncs;
 mod verifier;
@@ -27,10 +33,11 @@ mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use holdfast_core::coding::Position;
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::UploadId;
 use holdfast_core::upload::{Chunk, ChunkRule, OBJECT_BYTES_MAX};
@@ -52,7 +59,10 @@ pub use crate::large_body::{LargeBody, Proved};
 pub use bins::{Linked, Linking};
 pub use error::UploadError;
 pub use footer::Footer;
+pub use forms::{BodyFiles, FileState, Kind};
 pub use join::Part;
+pub use piece::Piece;
+pub use shard_file::ProvedPiece;
 pub use verifier::Verifier;
 pub use walk::{Area, Links, Page, Walk};
 
@@ -72,7 +82,7 @@ pub struct Uploads {
     turns: Arc<Semaphore>,
     /// See [`syncs`].
     early_turn: Arc<Semaphore>,
-    coming: Arc<Mutex<BTreeMap<UploadId, Coming>>>,
+    coming: Arc<Mutex<BTreeMap<(UploadId, Kind), Coming>>>,
     folder: Arc<Folder>,
     checksums: Arc<Checksums>,
     joins: Arc<Semaphore>,
@@ -90,6 +100,8 @@ struct Upload {
     /// See [`Folder`].
     number: u64,
     contents: Mutex<Contents>,
+    /// Set once a shard has a piece.
+    position: OnceLock<Position>,
     /// What it was found to be after a start; perhaps not durably.
     found: Option<LargeBody>,
     /// How many bytes were found then.
@@ -158,7 +170,11 @@ impl Uploads {
         let (hashed, checksums) = (bytes.clone(), self.checksums.clone());
         let check = move || hash_of(&checksums, &hashed);
         // No file is made for a chunk that is refused.
-        let checked = if self.is_coming(id) { None } else { Some(self.perform(check.clone()).await?) };
+        let checked = if self.coming.lock().contains_key(&(id, Kind::Copy)) {
+            None
+        } else {
+            Some(self.perform(check.clone()).await?)
+        };
         let upload = self.coming(id, true).await?;
         let grown = upload.clone();
         let written = self.perform(move || {
@@ -178,11 +194,20 @@ impl Uploads {
         written.await.inspect(|_| self.sync_early(grown, len))
     }
 
-    /// The chunks that are surely here, in order.
+    /// The chunks that are surely here, in full or as a piece, in order.
     pub async fn chunks(&self, id: UploadId) -> Result<Vec<(u64, Chunk)>, UploadError> {
-        let upload = self.coming(id, false).await?;
-        let contents = upload.contents.lock();
-        Ok(contents.chunks().collect())
+        let mut uploads = Vec::new();
+        for kind in self.kinds() {
+            match self.coming_as(id, kind, false).await {
+                Err(UploadError::Absent) => {}
+                upload => uploads.push(upload?),
+            }
+        }
+        if uploads.is_empty() {
+            Err(UploadError::Absent)
+        } else {
+            Ok(chunks_of(&uploads).into_iter().collect())
+        }
     }
 
     /// Whether a chunk may be here all the same, as zeros: only the object's hash tells.
@@ -192,7 +217,10 @@ impl Uploads {
 
     /// A record names it now: it no longer comes in.
     pub fn on_named(&self, id: UploadId) {
-        self.coming.lock().remove(&id);
+        let mut coming = self.coming.lock();
+        for kind in Kind::ALL {
+            coming.remove(&(id, kind));
+        }
     }
 
     /// Reads a chunk of a sealed upload, and makes sure that it is the object's.
@@ -228,51 +256,6 @@ impl Uploads {
         .await
     }
 
-    /// Writes a chunk of a sealed upload over its damaged copy, with what proves it. Errors with
-    /// [`UploadError::Absent`] also where the file is only a part, which nothing says whose it is: one that was being
-    /// restored when the node ended.
-    pub async fn mend(&self, body: &LargeBody, index: u64, good: Proved) -> Result<(), UploadError> {
-        let places = self.places.clone();
-        let body = body.clone();
-        self.perform(move || {
-            let file = match files::open(&places, body.upload) {
-                Err(UploadError::Damaged(_)) => return Err(UploadError::Absent),
-                file => file?,
-            };
-            if Footer::read(&*file).is_ok_and(|footer| footer.is_none()) {
-                return Err(UploadError::Absent);
-            }
-            file.write_at(index * CHUNK_BYTES, &good.bytes)?;
-            for (at, hash) in body.shape().proof_of(index).zip(&good.proof) {
-                file.write_at(body.size + 32 * at, hash)?;
-            }
-            file.sync_data().map_err(|error| unsynced(&error))
-        })
-        .await
-    }
-
-    /// Writes anew what a sealed upload's file says of its owner, where some of it is damaged. Whether it was.
-    pub async fn mend_end(&self, body: &LargeBody) -> Result<bool, UploadError> {
-        let places = self.places.clone();
-        let body = body.clone();
-        self.perform(move || {
-            let file = match files::open(&places, body.upload) {
-                // The bytes are missing too, and come first.
-                Err(UploadError::Absent | UploadError::Damaged(_)) => return Ok(false),
-                file => file?,
-            };
-            let (begin, end) = verifier::end_of(&body);
-            let mut there = vec![0; end.len()];
-            let is_whole = file.read_at(begin, &mut there).is_ok() && there == end;
-            if !is_whole {
-                file.write_at(begin, &end)?;
-                file.sync_data().map_err(|error| unsynced(&error))?;
-            }
-            Ok(files::repair_extents(&places, body.upload)? || !is_whole)
-        })
-        .await
-    }
-
     /// Closes the file of one that comes in, if nobody uses it now. Whoever goes on with it has what is there hashed
     /// first.
     pub fn close(&self, id: UploadId) {
@@ -280,8 +263,10 @@ impl Uploads {
         let is_idle = |cell: &Coming| {
             Arc::strong_count(cell) == 1 && cell.get().is_none_or(|upload| Arc::strong_count(upload) == 1)
         };
-        if coming.get(&id).is_some_and(is_idle) {
-            coming.remove(&id);
+        for kind in Kind::ALL {
+            if coming.get(&(id, kind)).is_some_and(is_idle) {
+                coming.remove(&(id, kind));
+            }
         }
     }
 
@@ -289,33 +274,51 @@ impl Uploads {
     /// [`Self::close`].
     pub fn is_in_the_way(&self, id: UploadId) -> bool {
         let is_crowded = self.coming.lock().len() > UPLOADS_MAX / 4 * 3;
-        is_crowded && self.opened(id).is_some_and(|upload| upload.contents.lock().len() <= SOON_HASHED_CHUNKS)
+        is_crowded && self.all_opened(id).any(|upload| upload.contents.lock().len() <= SOON_HASHED_CHUNKS)
     }
 
     /// Whether it comes in and has not been sealed as anything: a footer may be all that a loss of power has left of that.
     pub fn is_unsealed(&self, id: UploadId) -> bool {
-        self.opened(id).is_some_and(|upload| upload.found.is_none() && !upload.sealed.initialized())
+        let is_unsealed = |upload: Arc<Upload>| upload.found.is_none() && !upload.sealed.initialized();
+        self.all_opened(id).map(is_unsealed).min() == Some(true)
     }
 
     /// The bytes that have arrived of an upload whose file is open.
     pub fn arrived_bytes(&self, id: UploadId) -> Option<u64> {
-        Some(self.opened(id)?.contents.lock().bytes())
+        let mut opened = self.all_opened(id);
+        let first = opened.next()?;
+        Some(match opened.next() {
+            Some(second) => chunks_of(&[first, second]).values().map(|chunk| chunk.len).sum(),
+            None => first.contents.lock().bytes(),
+        })
     }
 
     fn opened(&self, id: UploadId) -> Option<Arc<Upload>> {
-        self.coming.lock().get(&id)?.get().cloned()
+        self.opened_as(id, Kind::Copy)
+    }
+
+    fn opened_as(&self, id: UploadId, kind: Kind) -> Option<Arc<Upload>> {
+        self.coming.lock().get(&(id, kind))?.get().cloned()
+    }
+
+    fn all_opened(&self, id: UploadId) -> impl Iterator<Item = Arc<Upload>> {
+        self.kinds().filter_map(move |kind| self.opened_as(id, kind))
+    }
+
+    /// The files that an upload can have in this folder.
+    fn kinds(&self) -> impl Iterator<Item = Kind> + use<> {
+        [Some(Kind::Copy), self.has_shards().then_some(Kind::Shard)].into_iter().flatten()
     }
 
     /// Whether it comes in, in this life of the node.
     pub fn is_coming(&self, id: UploadId) -> bool {
-        self.coming.lock().contains_key(&id)
+        self.coming.lock().range((id, Kind::Copy)..=(id, Kind::Shard)).next().is_some()
     }
 
     /// What is said of a sealed upload at its end; `None`: it is not sealed.
     pub async fn footer(&self, id: UploadId) -> Result<Option<Footer>, UploadError> {
         let places = self.places.clone();
-        self.perform(move || Footer::read(&*files::open(&places, id)?).map_err(|error| unread(0, &error)))
-            .await
+        self.perform(move || forms::footer(&places, id)).await
     }
 
     /// As [`Self::footer`], also of a joined upload that cannot be opened.
@@ -333,17 +336,29 @@ impl Uploads {
     /// When its file was written to last; `None`: that cannot be told.
     pub async fn written_unix_ms(&self, id: UploadId) -> Option<u64> {
         let places = self.places.clone();
-        self.perform(move || Ok(files::open(&places, id)?.written_unix_ms())).await.ok()?
+        let kinds = self.kinds();
+        let newest = move || {
+            kinds.filter_map(|kind| files::locate_as(&places, id, kind).ok()?.file.written_unix_ms()).max()
+        };
+        self.perform(move || Ok(newest())).await.ok()?
     }
 
     /// Gives its space back. Whoever reads it now reads on, where the system allows it. Nobody writes to it meanwhile.
     pub async fn remove(&self, id: UploadId) -> Result<(), UploadError> {
+        for kind in self.kinds() {
+            self.remove_file(id, kind).await?;
+        }
+        Ok(())
+    }
+
+    /// The same for one of its two files.
+    pub async fn remove_file(&self, id: UploadId, kind: Kind) -> Result<(), UploadError> {
         let places = self.places.clone();
-        self.bins.linked.lock().remove(&id);
+        self.bins.linked.lock().remove(&(id, kind));
         self.part_hashes.lock().remove(id);
-        self.perform(move || files::remove(&places, id)).await?;
+        self.perform(move || files::remove(&places, id, kind)).await?;
         // Not before: whoever came in between has opened what is gone now.
-        let closed = self.coming.lock().remove(&id);
+        let closed = self.coming.lock().remove(&(id, kind));
         if self.blocking != Blocking::InPlace && closed.is_some() {
             // The last to close a large file waits until the kernel has given its space back.
             real::block(move || drop(closed)).await;
@@ -353,22 +368,31 @@ impl Uploads {
 
     /// One that comes in. After a start, what is there of it is hashed first.
     async fn coming(&self, id: UploadId, create: bool) -> Result<Arc<Upload>, UploadError> {
+        self.coming_as(id, Kind::Copy, create).await
+    }
+
+    async fn coming_as(&self, id: UploadId, kind: Kind, create: bool) -> Result<Arc<Upload>, UploadError> {
         self.folder.check()?;
+        let key = (id, kind);
         let cell = {
             let mut coming = self.coming.lock();
-            if !coming.contains_key(&id) && coming.len() >= UPLOADS_MAX {
+            if !coming.contains_key(&key) && coming.len() >= UPLOADS_MAX {
                 return Err(UploadError::Overloaded);
             }
-            coming.entry(id).or_default().clone()
+            coming.entry(key).or_default().clone()
         };
-        let found = cell.get_or_try_init(|| self.find(id, create)).await.cloned();
+        let find = async || match kind {
+            Kind::Copy => self.find(id, create).await,
+            Kind::Shard => Box::pin(self.find_shard(id, create)).await,
+        };
+        let found = cell.get_or_try_init(find).await.cloned();
         if found.is_err() {
             let mut coming = self.coming.lock();
             drop(cell);
             // The last one clears up: somebody else may be making what was not there, and two must never have one file
             // open.
-            if coming.get(&id).is_some_and(|there| Arc::strong_count(there) == 1 && !there.initialized()) {
-                coming.remove(&id);
+            if coming.get(&key).is_some_and(|there| Arc::strong_count(there) == 1 && !there.initialized()) {
+                coming.remove(&key);
             }
         }
         found
@@ -423,7 +447,16 @@ impl Uploads {
         let (sealed, syncs) = (OnceCell::new(), Syncs::default());
         // The bytes of a joined one were durable before its manifest.
         let found_bytes = if is_joined { 0 } else { len };
-        Ok(Arc::new(Upload { file, number, contents, found, found_bytes, sealed, syncs }))
+        Ok(Arc::new(Upload {
+            file,
+            number,
+            contents,
+            position: OnceLock::new(),
+            found,
+            found_bytes,
+            sealed,
+            syncs,
+        }))
     }
 
     /// Grows while the disk works on any upload.
@@ -458,6 +491,11 @@ impl Uploads {
             .await
             .unwrap_or_else(|_| Err(UploadError::Failed("the upload task panicked: see the log".to_owned())))
     }
+}
+
+/// The chunks that are in any of these files.
+fn chunks_of(uploads: &[Arc<Upload>]) -> BTreeMap<u64, Chunk> {
+    uploads.iter().flat_map(|upload| Vec::from_iter(upload.contents.lock().chunks())).collect()
 }
 
 /// A sync that failed is the disk's end, whatever the reason: nobody knows what is there, and the next one would not

@@ -11,10 +11,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, UploadId};
 use node_env::Disk;
+use parking_lot::Mutex;
 
 use super::extents::ExtentsCache;
 use super::files::if_found;
-use super::{UploadError, unsynced};
+use super::{Kind, UploadError, unsynced};
 use crate::store::stored_node;
 
 /// ext4 refuses new names in a directory from about ten million on. A bin of a full 16 TB disk has eight thousand.
@@ -23,6 +24,10 @@ pub(super) const BINS_FOLDER: &str = "bodies";
 /// On a busy disk each directory's sync is a journal commit of its own, so this many cost more than one sync of everything.
 const SYNC_DEVICE_FROM: usize = 32;
 pub(super) const MANIFEST_SUFFIX: &str = ".joined";
+/// It has no dot, so an encrypted shard has another key than the full copy.
+pub(super) const SHARD_SUFFIX: &str = "-shard";
+/// This file exists before the first shard does. A folder without it spends no time on looking for shards.
+const SHARDS_MARKER: &str = "has-shards";
 
 /// A directory for the files of uploads. A file under an earlier place hides those under later ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -52,6 +57,13 @@ impl Place {
         format!("{}/{id}", self.folder())
     }
 
+    pub(super) fn file_as(self, id: UploadId, kind: Kind) -> String {
+        match kind {
+            Kind::Copy => self.file(id),
+            Kind::Shard => self.file(id) + SHARD_SUFFIX,
+        }
+    }
+
     pub(super) fn manifest(self, id: UploadId) -> String {
         self.file(id) + MANIFEST_SUFFIX
     }
@@ -73,6 +85,9 @@ pub(super) struct Places {
     node: NodeId,
     has_legacy: bool,
     is_binned: AtomicBool,
+    has_shards: AtomicBool,
+    /// Whether this process has made the marker of shards durable.
+    is_marked: Mutex<bool>,
     pub(super) extents: ExtentsCache,
 }
 
@@ -94,7 +109,16 @@ impl Places {
             disk.create_dir(&Place::Legacy.folder())?;
         }
         disk.sync_dir("")?;
-        Ok(Self { disk, node, has_legacy, is_binned: is_binned.into(), extents: ExtentsCache::new() })
+        let has_shards = if_found(disk.open(SHARDS_MARKER, false))?.is_some();
+        Ok(Self {
+            disk,
+            node,
+            has_legacy,
+            has_shards: has_shards.into(),
+            is_marked: has_shards.into(),
+            is_binned: is_binned.into(),
+            extents: ExtentsCache::new(),
+        })
     }
 
     pub(super) fn is_binned(&self) -> bool {
@@ -106,6 +130,26 @@ impl Places {
         if let Ok(Some((_, level))) = stored_node(&*self.disk) {
             self.is_binned.fetch_or(level >= FeatureLevel::MERGE, Ordering::AcqRel);
         }
+    }
+
+    pub(super) fn has_shards(&self) -> bool {
+        self.has_shards.load(Ordering::Acquire)
+    }
+
+    pub(super) fn expect_shards(&self) {
+        self.has_shards.store(true, Ordering::Release);
+    }
+
+    /// Precedes the creation of a shard. Blocks.
+    pub(super) fn mark_shards(&self) -> Result<(), UploadError> {
+        let mut is_marked = self.is_marked.lock();
+        if !*is_marked {
+            self.expect_shards();
+            self.disk.open(SHARDS_MARKER, true)?;
+            self.sync("")?;
+            *is_marked = true;
+        }
+        Ok(())
     }
 
     pub(super) fn has_legacy(&self) -> bool {
@@ -154,6 +198,8 @@ mod tests {
             node: NodeId(node),
             has_legacy: false,
             is_binned: true.into(),
+            has_shards: false.into(),
+            is_marked: false.into(),
             extents: ExtentsCache::new(),
         }
     }

@@ -7,7 +7,7 @@ use holdfast_core::hash_tree::{CHUNK_BYTES, Hash};
 use holdfast_core::upload::Incomplete;
 
 use super::stored::tree_of;
-use super::{Footer, LargeBody, Upload, UploadError, Uploads};
+use super::{Footer, Kind, LargeBody, Upload, UploadError, Uploads};
 use crate::disk::write_again;
 
 /// Bytes that are written again in one turn.
@@ -16,17 +16,9 @@ const WRITTEN_AGAIN: usize = 64 << 20;
 impl Uploads {
     /// Makes an upload durable, as a large object's bytes. Again does nothing.
     pub async fn seal(&self, body: &LargeBody) -> Result<(), UploadError> {
+        self.check_other_file(body, Kind::Copy).await?;
         let upload = self.coming(body.upload, false).await?;
-        let check = |is: &LargeBody| match is {
-            is if is == body => Ok(()),
-            is if is.name != body.name => Err(UploadError::Taken),
-            // An unsealed replica names the same chunk. It is never `Missing` here, because no chunk can be added.
-            is if is.size != body.size => {
-                let first_different = is.size.min(body.size) / CHUNK_BYTES;
-                Err(UploadError::Incomplete(Incomplete::Size(first_different)))
-            }
-            _ => Err(UploadError::Mismatch),
-        };
+        let check = |is: &LargeBody| check_same(is, body);
         upload.found.as_ref().map_or(Ok(()), check)?;
         let footer = Footer { owner: body.name.clone(), size: body.size };
         let work = async || self.write_end(&upload, &footer, body.hash).await.map(|()| body.clone());
@@ -73,13 +65,14 @@ impl Uploads {
         self.write_trailer(upload, footer, &tree).await
     }
 
-    async fn write_trailer(
+    pub(super) async fn write_trailer(
         &self,
         upload: &Arc<Upload>,
         footer: &Footer,
         tree: &[Hash],
     ) -> Result<(), UploadError> {
-        let size = footer.size;
+        let position = upload.position.get().copied();
+        let size = footer.tree_at(position);
         // After a sync that failed the kernel takes what it read back for clean, and another sync would not write it. In
         // parts, since others wait for a turn.
         let found = upload.found_bytes.min(size);
@@ -88,7 +81,7 @@ impl Uploads {
             let end = found.min(at + WRITTEN_AGAIN as u64);
             self.perform(move || Ok(write_again(&*upload.file, at..end)?)).await?;
         }
-        let end = footer.encode(tree);
+        let end = footer.encode_as(tree, position);
         let written = upload.clone();
         self.perform(move || {
             written.file.set_len(size)?;
@@ -120,5 +113,19 @@ impl Uploads {
         let disk = self.places.disk.clone();
         let folder = self.folder.clone();
         self.perform(move || folder.sync(&*disk, number)).await
+    }
+}
+
+/// Errors unless a file that `is` sealed is the one of `body`.
+pub(super) fn check_same(is: &LargeBody, body: &LargeBody) -> Result<(), UploadError> {
+    match is {
+        is if is == body => Ok(()),
+        is if is.name != body.name => Err(UploadError::Taken),
+        // An unsealed replica names the same chunk. It is never `Missing` here, because no chunk can be added.
+        is if is.size != body.size => {
+            let first_different = is.size.min(body.size) / CHUNK_BYTES;
+            Err(UploadError::Incomplete(Incomplete::Size(first_different)))
+        }
+        _ => Err(UploadError::Mismatch),
     }
 }

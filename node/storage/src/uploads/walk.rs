@@ -9,7 +9,7 @@ use node_env::Entries;
 use tokio::time::sleep;
 
 use super::files::{self, if_found};
-use super::places::{BINS, MANIFEST_SUFFIX, Place};
+use super::places::{BINS, MANIFEST_SUFFIX, Place, SHARD_SUFFIX};
 use super::{Footer, UploadError, Uploads};
 use crate::disk::is_out_of_files;
 
@@ -39,7 +39,7 @@ pub struct Walk {
 /// Some of an area's files.
 #[derive(Default, Debug)]
 pub struct Page {
-    /// The uploads that have a plain file or a manifest.
+    /// The uploads that have a plain file, a manifest or a shard.
     pub uploads: BTreeSet<UploadId>,
     /// The links of joined uploads.
     pub links: Vec<Links>,
@@ -103,7 +103,8 @@ impl Uploads {
                     continue;
                 };
                 names += 1;
-                if let Ok(id) = name.trim_end_matches(MANIFEST_SUFFIX).parse() {
+                if let Ok(id) = name.trim_end_matches(MANIFEST_SUFFIX).trim_end_matches(SHARD_SUFFIX).parse()
+                {
                     uploads.insert(id);
                 } else if let Some(id) = files::upload_of_link(&name) {
                     links.entry((*place, id)).or_default().push(format!("{folder}/{name}"));

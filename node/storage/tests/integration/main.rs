@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod binned_uploads;
+mod coded_uploads;
 mod crash_disk;
 mod index_elsewhere;
 mod joined_uploads;
