@@ -164,7 +164,7 @@ mod tests {
     /// The result, how long it took, and how often each was asked.
     async fn ask(script: Script, patience: Duration) -> (Result<usize, Code>, Duration, [usize; 3]) {
         let replicas = [0, 1, 2].map(NodeId).to_vec();
-        let layout = PartitionLayout { config: ConfigVersion(1), replicas, next: None };
+        let layout = PartitionLayout::new(ConfigVersion(1), replicas);
         let (quorum, asked) = (Arc::new(Quorum::new(&layout)), RefCell::new([0; 3]));
         let replica = |node: NodeId| {
             let (at, mut asked) = (node.0 as usize, asked.borrow_mut());
@@ -187,7 +187,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_local_copy_counts_once_a_majority_reports_one_hash() {
         let replicas = [0, 1, 2].map(NodeId).to_vec();
-        let quorum = Quorum::new(&PartitionLayout { config: ConfigVersion(1), replicas, next: None });
+        let quorum = Quorum::new(&PartitionLayout::new(ConfigVersion(1), replicas));
         for (answers, expected) in [
             ([Ok(7), Ok(7), Err(Code::NotFound)], Some(7)),
             ([Ok(8), Ok(7), Ok(7)], Some(7)),

@@ -1,19 +1,22 @@
-//! The bytes of large objects, behind [`Blobs`]. No other crate knows that they are replicated files.
+//! The bytes of large objects, behind [`Blobs`]. No other crate knows whether they are full copies or shards.
 //!
 //! Each module uses only those after it: `replicator` asks a quorum, `server` answers
 //! as one replica, `repair` replaces damaged chunks, `salvage` copies bodies without their unrecoverable chunks,
 //! `displaced` keeps small bodies for a lagging replica, `sealer` makes uploads durable, `fetcher` reads from peers,
 //! `binner` moves named files out of the way, `finder` finds unnamed ones, and `local` knows which files are still needed.
+//! `coding` adds what a coded partition needs to each of these.
 
 mod aborted;
 mod asking;
 mod binner;
+mod coding;
 mod displaced;
 mod fetcher;
 mod finder;
 mod joiner;
 mod kept;
 mod local;
+mod outdated;
 mod repair;
 mod replicator;
 mod salvage;
@@ -25,8 +28,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::coding::Arrival;
 use holdfast_core::ids::ObjectName;
 use holdfast_core::limit::Period;
+use holdfast_core::record::Record;
+use holdfast_core::term::Ballot;
 use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::peer::LinkError;
@@ -34,17 +40,24 @@ use node_cluster::{Cluster, CopyPacer};
 use node_env::{Env, Workers};
 use node_storage::LargeBody;
 use node_storage::store::Store;
-use node_storage::uploads::Uploads;
+use node_storage::uploads::{UploadError, Uploads};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{OwnedRwLockWriteGuard, Semaphore, oneshot};
 
 use crate::binner::Binner;
+use crate::coding::deleter::Deleter;
+use crate::coding::holder::{Files, Holder, Storing};
+use crate::coding::polls::Polls;
 use crate::fetcher::ChunkFetcher;
 use crate::sealer::Sealer;
 use crate::server::{Asker, BlobServer};
 
+pub use coding::backlog::Unshrunk;
+pub use coding::coder::{Coder, Lag};
+pub use coding::deleter::Renew;
 pub use displaced::DisplacedBodies;
 pub use fetcher::NotFetched;
+pub use kept::MissingVersions;
 pub use local::LocalBlobs;
 pub use repair::{BlobRepair, Damage};
 pub use replicator::{BlobReplicator, NewChunk};
@@ -73,10 +86,13 @@ pub struct Blobs {
     pub repair: Arc<BlobRepair>,
     /// Small bodies that wait for their next register.
     pub displaced: Arc<DisplacedBodies>,
+    /// Shrinks and restores the files of coded partitions.
+    pub coder: Arc<Coder>,
     /// Chunks that arrived with a wrong hash.
     pub wrong_chunks: Counter,
     server: Arc<BlobServer>,
     sealer: Arc<Sealer>,
+    holder: Arc<Holder>,
 }
 
 /// Why a replica must hold a body.
@@ -90,10 +106,25 @@ pub enum Holding {
     Copy,
 }
 
+/// A record that is about to be stored.
+#[derive(Clone, Copy, Debug)]
+pub struct Arriving<'a> {
+    /// The key or side register.
+    pub register: &'a ObjectName,
+    /// Its ballot.
+    pub ballot: Ballot,
+    /// It names an upload.
+    pub record: &'a Record,
+    /// Why it comes.
+    pub holding: Holding,
+}
+
 /// A body that is durable on this replica, and stays while its record is stored.
 pub struct Held<'a> {
     local: &'a LocalBlobs,
     body: LargeBody,
+    files: Files,
+    _storing: Option<Storing<'a>>,
     _claim: OwnedRwLockWriteGuard<()>,
 }
 
@@ -109,7 +140,11 @@ impl Blobs {
     ) -> io::Result<Self> {
         let (cluster, store, wrong_chunks) = (|| cluster.clone(), || store.clone(), Counter::default());
         let blobs = Arc::new(LocalBlobs::new(Uploads::open(env)?, store(), env.clone(), upload_expiry));
-        let fetcher = Arc::new(ChunkFetcher { cluster: cluster(), wrong_chunks: wrong_chunks.clone() });
+        let fetcher = Arc::new(ChunkFetcher {
+            cluster: cluster(),
+            files: blobs.files.clone(),
+            wrong_chunks: wrong_chunks.clone(),
+        });
         let sealer = Arc::new(Sealer {
             cluster: cluster(),
             store: store(),
@@ -117,24 +152,30 @@ impl Blobs {
             fetcher: fetcher.clone(),
             pacer: pacer.clone(),
         });
+        let polls = Arc::new(Polls { cluster: cluster(), blobs: blobs.clone() });
+        let holder = Arc::new(Holder::new(sealer.clone(), polls));
         let repair = Arc::new(BlobRepair::new(
             env.disk.clone(),
             store(),
             blobs.clone(),
-            sealer.clone(),
+            holder.clone(),
             fetcher.clone(),
             repairs.clone(),
         ));
-        let server = BlobServer::new(store(), blobs.clone(), sealer.clone(), fetcher.clone(), repair.clone());
+        let server = BlobServer::new(store(), blobs.clone(), holder.clone(), fetcher.clone(), repair.clone());
         let server = Arc::new(server);
         let displaced = Arc::new(DisplacedBodies { blobs: blobs.clone(), fetcher: fetcher.clone() });
         let replicator = Arc::new(BlobReplicator::new(cluster(), server.clone(), fetcher));
-        Ok(Self { replicator, local: blobs, repair, displaced, wrong_chunks, server, sealer })
+        let coder = Arc::new(Coder { holder: holder.clone(), repair: repair.clone() });
+        cluster().observe(&coder, Coder::on_layout);
+        Ok(Self { replicator, local: blobs, repair, displaced, coder, wrong_chunks, server, sealer, holder })
     }
 
-    /// Starts the removal of unneeded files, and repair.
-    pub fn start(&self, workers: &mut Workers) {
-        workers.start("upload-cleanup", self.local.clone().sweep());
+    /// Starts the removal of unneeded files, repair and shrinking.
+    pub fn start(&self, workers: &mut Workers, renew: Renew) {
+        let deleter = Deleter { polls: self.holder.polls.clone(), renew };
+        workers.start("upload-cleanup", self.local.clone().sweep(deleter));
+        workers.start("shrinking", self.coder.clone().run());
         workers.spawn(self.local.clone().follow_unnamed());
         let binner = Arc::new(Binner { cluster: self.sealer.cluster.clone(), blobs: self.local.clone() });
         workers.start("file-binning", binner.clone().run());
@@ -148,19 +189,42 @@ impl Blobs {
     }
 
     /// Makes the body of a record durable here.
-    pub async fn hold(&self, body: LargeBody, holding: Holding) -> Option<Held<'_>> {
-        let is_copy = holding == Holding::Copy;
+    pub async fn hold(&self, arriving: Arriving<'_>) -> Option<Held<'_>> {
+        let body = LargeBody::of(arriving.register, arriving.record.object()?)?;
         let _claim = self.local.claim_of(body.upload).write_owned().await;
-        let held = match self.sealer.hold(&body, is_copy).await {
-            Err(error) if holding != Holding::Proposal => Box::pin(self.repair.salvage(&body, error)).await,
+        let storing = self.holder.begin(body.name.partition());
+        let held = match self.provide(&body, arriving, storing.as_ref()).await {
+            Err(error) if arriving.holding != Holding::Proposal => {
+                let salvaged = if storing.is_some() { Files::Excess } else { Files::Minimal };
+                Box::pin(self.repair.salvage(&body, error)).await.map(|()| salvaged)
+            }
             held => held,
         };
-        if let Err(error) = held {
-            let error = self.local.judged(error);
-            tracing::debug!(name = %body.name, %error, "a record waits for its bytes");
-            return None;
+        match held.map_err(|error| self.local.judged(error)) {
+            Ok(files) => Some(Held { local: &self.local, body, files, _storing: storing, _claim }),
+            Err(error) => {
+                tracing::debug!(name = %body.name, %error, "a record waits for its bytes");
+                None
+            }
         }
-        Some(Held { local: &self.local, body, _claim })
+    }
+
+    async fn provide(
+        &self,
+        body: &LargeBody,
+        arriving: Arriving<'_>,
+        storing: Option<&Storing<'_>>,
+    ) -> Result<Files, UploadError> {
+        let Arriving { register, ballot, record, holding } = arriving;
+        let is_copy = holding == Holding::Copy;
+        let Some(Storing { replica, .. }) = storing else {
+            return self.sealer.hold(body, is_copy).await.map(|()| Files::Minimal);
+        };
+        let arrival = match holding {
+            Holding::Copy => Arrival::Install,
+            _ => self.holder.arrival_of(register, record, ballot.term.config).await,
+        };
+        Box::pin(self.holder.provide(replica, body, replica.need(arrival), is_copy)).await
     }
 }
 
@@ -168,5 +232,8 @@ impl Held<'_> {
     /// A record of `register` names it, or did a moment ago.
     pub async fn on_named(self, register: &ObjectName) {
         self.local.on_named(&self.body, register).await;
+        if self.files == Files::Excess {
+            self.local.backlog.add(self.body.upload, &self.body.name, self.body.size);
+        }
     }
 }

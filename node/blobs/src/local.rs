@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::ready;
+use futures_util::{StreamExt as _, stream};
 use holdfast_core::error::Error;
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::limit::{Limit, Period};
@@ -22,8 +24,11 @@ use parking_lot::Mutex;
 use tokio::sync::{RwLock, SetOnce};
 
 use crate::LOOK_AGAIN;
+use crate::coding::backlog::Backlog;
+use crate::coding::deleter::Deleter;
 use crate::finder::Finder;
 use crate::kept::KeptBodies;
+use crate::outdated::may_lack_version;
 use crate::unnamed::{OWNERS_BYTES_MAX, Owned, Unnamed, parse_owners};
 
 /// Keeps the owners of unfinished uploads over a restart. Without it they are only not counted.
@@ -38,6 +43,8 @@ const SWEEP_EVERY: Duration = Duration::from_secs(5);
 const BIN_AFTER: Period = Period::of_seconds("move into bins", 10, 1);
 /// Removals that share the syncs of their bins.
 const REMOVALS_AT_ONCE: Limit = Limit::new("files removed at once", 4096, 2);
+/// Removals from coded partitions that wait for their voters at a time.
+const POLLS_AT_ONCE: usize = 32;
 /// Claims that nobody has any more are forgotten when there are so many.
 const CLAIMS_KEPT: Limit = Limit::new("unused claims", 64, 1);
 
@@ -45,7 +52,8 @@ const CLAIMS_KEPT: Limit = Limit::new("unused claims", 64, 1);
 pub struct LocalBlobs {
     pub(crate) files: Uploads,
     pub(crate) store: Store,
-    kept: KeptBodies,
+    pub(crate) kept: KeptBodies,
+    pub(crate) backlog: Backlog,
     pub(crate) env: Env,
     /// How long an upload that nobody goes on with is kept.
     pub(crate) expiry: Duration,
@@ -62,6 +70,17 @@ pub struct LocalBlobs {
     started: SetOnce<()>,
     /// See [`Self::claim_of`].
     claims: Mutex<BTreeMap<UploadId, Arc<RwLock<()>>>>,
+    /// The uploads that are being removed, each with the number of that attempt.
+    deletions: Mutex<(BTreeMap<UploadId, u64>, u64)>,
+}
+
+/// Marks an upload as being removed, so that no other replica comes to rely on it.
+struct Deletion<'a>(&'a LocalBlobs, UploadId);
+
+impl Drop for Deletion<'_> {
+    fn drop(&mut self) {
+        self.0.deletions.lock().0.remove(&self.1);
+    }
 }
 
 impl LocalBlobs {
@@ -81,6 +100,8 @@ impl LocalBlobs {
             moving: tokio::sync::Mutex::default(),
             started: SetOnce::new(),
             claims: Mutex::default(),
+            deletions: Mutex::default(),
+            backlog: Backlog::new(),
         }
     }
 
@@ -102,6 +123,18 @@ impl LocalBlobs {
     pub(crate) fn is_awaited(&self, id: UploadId) -> bool {
         // The map has one, and so has who holds it.
         self.claims.lock().get(&id).is_some_and(|claim| Arc::strong_count(claim) > 2)
+    }
+
+    /// Tells one attempt to remove the upload from the next. `None`: none is under way.
+    pub(crate) fn deletion_of(&self, id: UploadId) -> Option<u64> {
+        self.deletions.lock().0.get(&id).copied()
+    }
+
+    fn begin_deletion(&self, id: UploadId) -> Deletion<'_> {
+        let (running, attempts) = &mut *self.deletions.lock();
+        *attempts += 1;
+        running.insert(id, *attempts);
+        Deletion(self, id)
     }
 
     /// Somebody goes on with one that comes in. Of what is not here nothing is written down: anybody may ask for any.
@@ -163,7 +196,7 @@ impl LocalBlobs {
     }
 
     /// Removes the bytes that nobody needs.
-    pub(crate) async fn sweep(self: Arc<Self>) {
+    pub(crate) async fn sweep(self: Arc<Self>, deleter: Deleter) {
         // A killed process leaves the owners of its last sweep.
         let read =
             on_disk(&self.env, |disk| checked_file::read(disk, OWNERS_FILE, 2 * OWNERS_BYTES_MAX as u64));
@@ -171,7 +204,7 @@ impl LocalBlobs {
         let finder = Finder { blobs: &self };
         finder.find_owned(&parse_owners(&stored)).await;
         self.started.set(()).expect("there is one sweeper");
-        tokio::join!(finder.find_at_start(), self.remove_when_due(stored));
+        tokio::join!(finder.find_at_start(), self.remove_when_due(stored, &deleter));
     }
 
     /// Waits until the stored owners are known. A walk before that would take their uploads for abandoned.
@@ -180,11 +213,11 @@ impl LocalBlobs {
     }
 
     /// `stored`: the contents of the owners' file.
-    async fn remove_when_due(&self, mut stored: String) {
+    async fn remove_when_due(&self, mut stored: String, deleter: &Deleter) {
         loop {
             self.pulse.tick().await;
             for due in self.due().chunks(REMOVALS_AT_ONCE.get()) {
-                self.remove_all(due).await;
+                self.remove_all(due, deleter).await;
             }
             Workers::did("looked for unneeded files");
             let owners = self.unnamed.lock().owners_text();
@@ -292,6 +325,13 @@ impl LocalBlobs {
         }
     }
 
+    /// Has the coder look at the files of a named upload.
+    pub(crate) fn review(&self, id: UploadId, footer: &Footer) {
+        if self.files.has_shards() {
+            self.backlog.add(id, &footer.owner, footer.size);
+        }
+    }
+
     /// Opens a body's file for the scrub.
     pub async fn verifier(&self, body: &LargeBody) -> Verifier {
         self.files.verifier(body).await
@@ -318,11 +358,11 @@ impl LocalBlobs {
         self.is_named(id, Some(&footer)).await.then_some(footer.size)
     }
 
-    async fn remove_all(&self, due: &[UploadId]) {
-        let mut removed = Vec::new();
-        for &id in due {
-            removed.extend(self.remove_unnamed(id).await.then_some(id));
-        }
+    async fn remove_all(&self, due: &[UploadId], deleter: &Deleter) {
+        let at_once = if self.files.has_shards() { POLLS_AT_ONCE } else { 1 };
+        let remove = |id| async move { self.remove_unnamed(id, deleter).await.then_some(id) };
+        let removed = stream::iter(due.to_vec()).map(remove).buffer_unordered(at_once);
+        let removed: Vec<_> = removed.filter_map(ready).collect().await;
         match self.files.sync_removals(&removed).await {
             Ok(()) => removed.into_iter().for_each(|id| self.settle_release(id)),
             Err(error) => drop(self.judged(error)),
@@ -330,12 +370,13 @@ impl LocalBlobs {
     }
 
     /// Returns whether the upload is gone.
-    async fn remove_unnamed(&self, id: UploadId) -> bool {
+    async fn remove_unnamed(&self, id: UploadId, deleter: &Deleter) -> bool {
         // Whoever has it will use it: it is looked at again.
         let Ok(_claim) = self.claim_of(id).try_write_owned() else { return false };
         if !self.unnamed.lock().take_due(id) {
             return false;
         }
+        let _deletion = self.begin_deletion(id);
         let footer = match self.files.owner(id).await {
             Ok(footer) => footer,
             Err(UploadError::Absent) => None,
@@ -348,14 +389,21 @@ impl LocalBlobs {
             self.files.on_named(id);
             self.settle_release(id);
             self.queue_for_bins(vec![id]);
+            footer.inspect(|footer| self.review(id, footer));
             return false;
         }
         // A record that names it may be on its way, and the other replicas' copies may be corrupt.
         if let Some(footer) = &footer
-            && self.kept.lacks_version(&footer.owner).await != Ok(false)
+            && Box::pin(may_lack_version(&deleter.polls.cluster, self, &footer.owner)).await != Ok(false)
             && self.unnamed.lock().postpone(id)
         {
             sometimes!("a lagging replica keeps a replaced file until it has all versions of its key");
+            return false;
+        }
+        if let Some(footer) = &footer
+            && !Box::pin(deleter.may_delete(id, footer)).await
+        {
+            self.unnamed.lock().ask_again_later(id);
             return false;
         }
         self.unnamed.lock().forget_postponement(id);

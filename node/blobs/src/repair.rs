@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use holdfast_core::coding::Arrival;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
@@ -13,16 +14,16 @@ use holdfast_core::sometimes;
 use node_env::{Disk, Workers, checked_file, tasks};
 use node_storage::LargeBody;
 use node_storage::store::Store;
-use node_storage::uploads::UploadError;
+use node_storage::uploads::{BodyFiles, FileState, UploadError};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep};
 
 use crate::LOOK_AGAIN;
+use crate::coding::holder::{Files, Holder};
 use crate::fetcher::{ChunkFetcher, NotFetched};
 use crate::local::LocalBlobs;
 use crate::salvage::salvage;
-use crate::sealer::Sealer;
 
 /// What cannot be mended is tried again after this time, and then twice as late each time, up to the other.
 const AGAIN: Duration = Duration::from_millis(500);
@@ -66,6 +67,11 @@ impl Damage {
 
     fn contains(&self, upload: UploadId, index: u64) -> bool {
         self.chunks.lock().contains_key(&(upload, index))
+    }
+
+    /// Whether any chunk of this upload waits for repair.
+    pub(crate) fn has_upload(&self, upload: UploadId) -> bool {
+        self.chunks.lock().range((upload, 0)..=(upload, u64::MAX)).next().is_some()
     }
 
     /// Each corrupt body, with its corrupt chunks.
@@ -126,7 +132,7 @@ pub struct BlobRepair {
     disk: Arc<dyn Disk>,
     store: Store,
     blobs: Arc<LocalBlobs>,
-    sealer: Arc<Sealer>,
+    holder: Arc<Holder>,
     fetcher: Arc<ChunkFetcher>,
     repairs: Arc<Semaphore>,
     /// The chunks that wait for repair.
@@ -140,7 +146,7 @@ impl BlobRepair {
         disk: Arc<dyn Disk>,
         store: Store,
         blobs: Arc<LocalBlobs>,
-        sealer: Arc<Sealer>,
+        holder: Arc<Holder>,
         fetcher: Arc<ChunkFetcher>,
         repairs: Arc<Semaphore>,
     ) -> Self {
@@ -150,7 +156,7 @@ impl BlobRepair {
             disk,
             store,
             blobs,
-            sealer,
+            holder,
             fetcher,
             repairs,
         }
@@ -204,7 +210,7 @@ impl BlobRepair {
         index: u64,
     ) -> (Duration, Result<(), UploadError>) {
         let began = Instant::now();
-        let read = self.blobs.files.read_from_disk(body, index).await.map(drop);
+        let read = self.blobs.files.check(body, index).await;
         let took = began.elapsed();
         match &read {
             Ok(()) => {}
@@ -261,7 +267,7 @@ impl BlobRepair {
             // An untracked gap would let its partition count as intact.
             return Err(error);
         }
-        let unrecoverable = salvage(&self.sealer, body, error).await?;
+        let unrecoverable = salvage(&self.holder.sealer, body, error).await?;
         self.damage.forget(body.upload);
         for &index in &unrecoverable {
             self.damage.add(body, index);
@@ -307,6 +313,8 @@ impl BlobRepair {
         );
         if let Ok(good) = fetched {
             let mended = match self.blobs.files.mend(body, index, good).await {
+                // A shard of another slot counts as nothing.
+                Ok(()) if self.lacks_own_file(body).await => self.restore(body).await,
                 // The file itself is gone, or a part of it.
                 Err(UploadError::Absent) => self.restore(body).await,
                 mended => mended,
@@ -316,7 +324,7 @@ impl BlobRepair {
                 return false;
             }
             sometimes!("a damaged chunk is replaced by another replica's");
-        } else if !looks || self.blobs.files.read(body, index).await.is_err() {
+        } else if !looks || self.blobs.files.check(body, index).await.is_err() {
             return false;
         }
         self.damage.chunks.lock().remove(&(body.upload, index));
@@ -325,12 +333,39 @@ impl BlobRepair {
 
     /// Copies the whole file of a named body.
     async fn restore(&self, body: &LargeBody) -> Result<(), UploadError> {
-        match self.sealer.restore(body, true).await {
+        match Box::pin(self.restore_form(body)).await {
             Ok(()) => self.damage.forget(body.upload),
             Err(error) => self.salvage(body, error).await?,
         }
         self.blobs.on_named(body, &body.name).await;
         Ok(())
+    }
+
+    /// The lost file may have been a full copy that others rely on. So a shard is enough only if every voter holds its own.
+    async fn restore_form(&self, body: &LargeBody) -> Result<(), UploadError> {
+        let Some(storing) = self.holder.begin(body.name.partition()) else {
+            return self.holder.sealer.restore(body, true).await;
+        };
+        let replica = &storing.replica;
+        for arrival in [Arrival::Install, Arrival::Proposal(replica.quorum().config())] {
+            if self.holder.provide(replica, body, replica.need(arrival), true).await? == Files::Excess {
+                self.blobs.backlog.add(body.upload, &body.name, body.size);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the partition asks for another file than the one that is here. A move or a conversion restores that in its own time.
+    async fn lacks_own_file(&self, body: &LargeBody) -> bool {
+        let Some(storing) = self.holder.begin(body.name.partition()) else { return false };
+        let replica = &storing.replica;
+        let is_settled = replica.place().must_catch_up().is_empty()
+            && replica.quorum().contains(self.holder.sealer.cluster.me);
+        let is_other = |files: BodyFiles| {
+            files.copy != FileState::Sealed
+                && (files.position.is_none() || files.position != replica.position())
+        };
+        is_settled && self.blobs.files.files_of(body).await.is_ok_and(is_other)
     }
 
     /// What an earlier life could not mend. Answers the file's text.

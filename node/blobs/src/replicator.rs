@@ -8,13 +8,16 @@ use std::time::Duration;
 use futures_util::future::{join, ready};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use holdfast_core::coding::Coding;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::hash_tree::{ChunkHasher, Hash};
+use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash};
 use holdfast_core::ids::{NodeId, ObjectName, UploadId};
 use holdfast_core::part_hashes::PartHashes;
+use holdfast_core::placement::Layout;
+use holdfast_core::register::Quorum;
 use holdfast_core::sometimes;
-use holdfast_core::upload::held_by_majority;
+use holdfast_core::upload::{OBJECT_BYTES_MAX, held_by_majority};
 use holdfast_proto::convert::hash_from_slice;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
@@ -27,7 +30,8 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::asking::{agreed_hash, ask_majority};
-use crate::fetcher::{ChunkFetcher, read_request};
+use crate::coding::writer::{HashedChunk, ShardWriter};
+use crate::fetcher::{ChunkFetcher, Lacks, read_request};
 use crate::server::{Asker, BlobServer};
 use crate::{Asked, COPY_TIMEOUT, RETRY_PAUSE, RETRY_PAUSE_MAX};
 
@@ -87,6 +91,17 @@ impl BlobReplicator {
         let NewChunk { index, bytes, hash } = chunk;
         let asker = if hash.is_some() { Asker::Me } else { Asker::MeWithOwnHash };
         let hash = hash.unwrap_or_else(|| ChunkHasher::new(index).update(&bytes).finish(false));
+        let ask = |node, ask| self.ask_replica(Asker::Me, node, ask);
+        // The replicas report a chunk that is out of bounds or does not have its hash.
+        if let Some(writer) = ShardWriter::of(&self.cluster, &name, &ask)
+            && !bytes.is_empty()
+            && index < OBJECT_BYTES_MAX / CHUNK_BYTES
+            && (asker == Asker::MeWithOwnHash || ChunkHasher::new(index).update(&bytes).finish(false) == hash)
+            && Box::pin(writer.write(&name, upload, HashedChunk { index, hash, bytes: &bytes }, deadline))
+                .await?
+        {
+            return Ok(hash);
+        }
         let ask = Ask::WriteChunk(v1::WriteChunkRequest {
             hash: hash.to_vec().into(),
             body: bytes,
@@ -106,6 +121,10 @@ impl BlobReplicator {
         index: u64,
     ) -> Option<Hash> {
         let view = self.cluster.view()?;
+        if [&from.name, name].iter().any(|name| view.layout.partition(name.partition()).coding != Coding::Off)
+        {
+            return None;
+        }
         let (holders, quorum) = (view.quorum(from.name.partition()), view.quorum(name.partition()));
         quorum.voters().iter().all(|node| holders.contains(*node)).then_some(())?;
         let ask = Ask::CopyChunk(v1::CopyChunk {
@@ -123,7 +142,8 @@ impl BlobReplicator {
     /// Sends a part's hashes to its replicas, for their joins. A replica that misses them reads the part, so no answer is awaited.
     pub fn send_part_hashes(&self, part: &LargeBody, hashes: &PartHashes) {
         let Some(view) = self.cluster.view() else { return };
-        if self.cluster.peers.identity.gate.level() < FeatureLevel::MERGE {
+        let is_coded = view.layout.partition(part.name.partition()).coding != Coding::Off;
+        if is_coded || self.cluster.peers.identity.gate.level() < FeatureLevel::MERGE {
             return;
         }
         let ask = Ask::KeepPartHashes(v1::KeepPartHashes {
@@ -144,7 +164,9 @@ impl BlobReplicator {
         };
         let v1::WriteChunkRequest { bucket, key, upload, .. } = write_request(name, upload, 0);
         let ask = Ask::Join(v1::Join { bucket, key, upload, parts: parts.iter().map(part).collect() });
-        let quorum = self.cluster.view()?.quorum(name.partition()).clone();
+        let view =
+            self.cluster.view().filter(|view| view.layout.partition(name.partition()).coding == Coding::Off);
+        let quorum = view?.quorum(name.partition()).clone();
         let ask = |node: &NodeId| join(ready(*node), self.join_on(*node, &ask));
         let mut asked = FuturesUnordered::from_iter(quorum.voters().iter().map(ask));
         let mut answers = BTreeMap::new();
@@ -227,8 +249,14 @@ impl BlobReplicator {
         self.ask_majority(&name, &ask, deadline).await.map(drop)
     }
 
-    /// Makes a body durable on a majority of its key's replicas: before any record names it.
+    /// Makes a body durable on a majority of its key's replicas, or as shards on all of them: before any record names it.
     pub async fn seal_everywhere(&self, body: &LargeBody, deadline: Instant) -> Result<(), Error> {
+        let ask = |node, ask| self.ask_replica(Asker::Me, node, ask);
+        if let Some(writer) = ShardWriter::of(&self.cluster, &body.name, &ask)
+            && Box::pin(writer.seal(body, deadline)).await?
+        {
+            return Ok(());
+        }
         let ask = Ask::Seal(seal_request(body));
         self.ask_majority(&body.name, &ask, deadline).await.map(drop)
     }
@@ -267,7 +295,7 @@ impl BlobReplicator {
             return self.fetcher.ask_peer(node, ask);
         }
         let (sender, receiver) = oneshot::channel();
-        let is_chunk = matches!(ask, Ask::WriteChunk(_));
+        let is_chunk = matches!(ask, Ask::WriteChunk(_) | Ask::WritePiece(_));
         let turn = is_chunk.then(|| self.own_writes.clone().try_acquire_owned());
         if !matches!(turn, Some(Err(_))) {
             self.server.on_bytes(asker, ask, move |reply| {
@@ -299,11 +327,13 @@ impl BlobReplicator {
             return Err(Error::new(Code::Range(body.size), "the object has no such chunk"));
         }
         let mut pause = RETRY_PAUSE;
+        let mut earlier_verdict = None;
         loop {
             let view = self.cluster.view().ok_or_else(no_layout)?;
             let quorum = view.quorum(body.name.partition());
             let here = Some(self.cluster.me).filter(|me| quorum.contains(*me));
-            let order = here.into_iter().chain(self.fetcher.chunk_order(&view, quorum)).collect();
+            let mut order = Vec::from_iter(here.into_iter().chain(self.fetcher.chunk_order(&view, quorum)));
+            self.fetcher.data_shards_first(&view, body.name.partition(), &mut order);
             let is_good = |chunk: &Proved| {
                 let is_proved = body.is_proved(index, chunk);
                 sometimes!(!is_proved, "a node is sent a chunk that is not the object's");
@@ -331,6 +361,11 @@ impl BlobReplicator {
                 let message = format!("chunk {index} of {} is corrupt on every replica", body.name);
                 return Err(Error::owned(Code::Integrity, message));
             }
+            // The answers are of different moments, and a full copy may have been shrunk between them.
+            match too_few_pieces(&view.layout, quorum, body, &lacks) {
+                Some(verdict) if earlier_verdict.as_ref() == Some(&verdict) => return Err(verdict),
+                verdict => earlier_verdict = verdict,
+            }
             if Instant::now() + pause >= deadline {
                 return Err(Error::new(
                     Code::Unavailable,
@@ -343,8 +378,26 @@ impl BlobReplicator {
     }
 }
 
-fn seal_request(body: &LargeBody) -> v1::Seal {
+/// Why the pieces that have come do not rebuild a chunk. `None`: a replica that has not answered may still help.
+fn too_few_pieces(layout: &Layout, quorum: &Quorum, body: &LargeBody, lacks: &Lacks) -> Option<Error> {
+    let partition = body.name.partition();
+    if lacks.pieces.is_empty() {
+        return None;
+    }
+    // A quorum without corruption can rebuild every body that is still needed.
+    let is_intact = |node| lacks.nodes.contains(&node) || lacks.pieces.contains(&node);
+    let is_any_deleted = layout.partition(partition).replicas.iter().any(|node| lacks.nodes.contains(node));
+    if is_any_deleted && quorum.is_majority(is_intact) {
+        return Some(gone());
+    }
+    layout.is_unrecoverable(partition, |node| lacks.has_answered(node)).then(|| {
+        Error::owned(Code::Integrity, format!("too few shards of {} are intact to rebuild it", body.name))
+    })
+}
+
+pub(crate) fn seal_request(body: &LargeBody) -> v1::Seal {
     v1::Seal {
+        as_shard: false,
         bucket: body.name.bucket.as_str().to_owned(),
         key: body.name.key.as_str().to_owned(),
         upload: body.upload.to_bytes().to_vec().into(),

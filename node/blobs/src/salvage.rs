@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_core::sometimes;
 use holdfast_core::upload::Incomplete;
 use node_storage::LargeBody;
-use node_storage::uploads::UploadError;
+use node_storage::uploads::{Kind, UploadError};
 
 use crate::fetcher::NotFetched;
 use crate::sealer::Sealer;
@@ -46,7 +46,7 @@ pub(crate) async fn salvage(
                 let written = blobs.files.write(body.upload, index, chunk.bytes, None).await;
                 if matches!(written, Err(UploadError::Other(_))) {
                     // Wrong bytes are here under this id, so the next attempt starts from nothing.
-                    blobs.files.remove(body.upload).await?;
+                    blobs.files.remove_file(body.upload, Kind::Copy).await?;
                 }
                 written?;
             }

@@ -5,17 +5,21 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::background::Amount;
+use holdfast_core::coding::Position;
+use holdfast_core::hash_tree::ChunkHasher;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::sometimes;
 use holdfast_core::upload::{Incomplete, ranges};
 use node_cluster::{Cluster, CopyPacer, Purpose};
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
-use node_storage::uploads::UploadError;
+use node_storage::uploads::{Kind, Piece, UploadError};
 use tokio::time::Instant;
 
+use crate::coding::replica_of;
 use crate::fetcher::ChunkFetcher;
 use crate::local::LocalBlobs;
 
@@ -36,6 +40,8 @@ pub(crate) struct Fetching {
     pub(crate) is_copy: bool,
     /// Only from those that have sealed it: the others may have the same wrong bytes that were here.
     pub(crate) needs_proof: bool,
+    /// The shard that they go into. `None`: the full copy.
+    pub(crate) position: Option<Position>,
 }
 
 /// Seals uploads.
@@ -56,8 +62,18 @@ impl Sealer {
 
     /// Has all bytes of a body that a record names, whatever is here of them.
     pub(crate) async fn restore(&self, body: &LargeBody, is_copy: bool) -> Result<(), UploadError> {
+        self.restore_as(body, None, is_copy).await
+    }
+
+    /// The same for the shard at `position`, if there is one.
+    pub(crate) async fn restore_as(
+        &self,
+        body: &LargeBody,
+        position: Option<Position>,
+        is_copy: bool,
+    ) -> Result<(), UploadError> {
         let patience = if is_copy { COPY_PATIENCE } else { NAMED_PATIENCE };
-        let fetching = Fetching { patience, is_copy, needs_proof: false };
+        let fetching = Fetching { patience, is_copy, needs_proof: false, position };
         match self.seal(body, fetching).await {
             Err(
                 UploadError::Mismatch
@@ -67,7 +83,7 @@ impl Sealer {
             ) if !self.is_anothers(body).await => {
                 // Something else came under this id, or the disk cannot read what came.
                 sometimes!("a replica has other bytes than a record names, and fetches them anew");
-                self.blobs.files.remove(body.upload).await?;
+                self.blobs.files.discard(body, Kind::of(position)).await?;
                 self.seal(body, Fetching { needs_proof: true, ..fetching }).await
             }
             sealed => sealed,
@@ -80,6 +96,10 @@ impl Sealer {
     async fn is_anothers(&self, body: &LargeBody) -> bool {
         let footer = self.blobs.files.footer(body.upload).await.ok().flatten();
         let Some(footer) = footer.filter(|footer| footer.owner != body.name) else { return false };
+        if replica_of(&self.cluster, footer.owner.partition()).is_some_and(|replica| replica.is_relied_on()) {
+            // Only the voters of that object can tell.
+            return true;
+        }
         match self.blobs.named(&footer.owner, body.upload).await {
             Ok(named) => named.is_some(),
             Err(error) => error != StoreError::Lost,
@@ -91,7 +111,10 @@ impl Sealer {
         debug_assert!(self.blobs.is_claimed(body.upload), "an upload cannot change while it is sealed");
         self.blobs.on_used(body.upload, Some(&body.name));
         let sealed = loop {
-            let sealed = self.blobs.files.seal(body).await;
+            let sealed = match fetching.position {
+                Some(position) => Box::pin(self.blobs.files.seal_shard(body, position)).await,
+                None => self.blobs.files.seal(body).await,
+            };
             let missing = match &sealed {
                 Err(UploadError::Absent) => iter::once(0..body.shape().chunks()).collect(),
                 Err(UploadError::Incomplete(Incomplete::Missing(missing))) => missing.clone(),
@@ -117,7 +140,8 @@ impl Sealer {
         missing: Vec<Range<u64>>,
         fetching: Fetching,
     ) -> Result<bool, UploadError> {
-        let (begun, Fetching { patience, is_copy, needs_proof }) = (Instant::now(), fetching);
+        let begun = Instant::now();
+        let Fetching { patience, is_copy, needs_proof, position } = fetching;
         let fetch = |index| async move {
             if is_copy {
                 self.pace_copy(body, index).await;
@@ -125,21 +149,28 @@ impl Sealer {
             if !self.store.has_room_for_files() {
                 return Err(UploadError::DiskFull);
             }
-            let is_doubtful = self.blobs.files.is_doubtful(body.upload, index).await;
+            let is_doubtful = position.is_none() && self.blobs.files.is_doubtful(body.upload, index).await;
             // A disk image has very many zeros: a silent replica is waited for once, not for each of them.
             let waited = if is_doubtful { begun.elapsed() } else { Duration::ZERO };
-            let fetched =
-                self.fetcher.fetch_chunk(body, index, needs_proof, patience.saturating_sub(waited)).await;
+            let own = if position.is_some() { self.own_chunk(body, index, needs_proof).await } else { None };
+            let fetched = match own {
+                Some(bytes) => Ok(bytes),
+                None => self
+                    .fetcher
+                    .fetch_chunk(body, index, needs_proof, patience.saturating_sub(waited))
+                    .await
+                    .map(|chunk| chunk.bytes),
+            };
             // All of them may take hours: whoever looks for idle files must not close this one.
             self.blobs.on_used(body.upload, Some(&body.name));
-            let Ok(chunk) = fetched else {
+            let Ok(bytes) = fetched else {
                 let missing = UploadError::Incomplete(Incomplete::Missing(ranges(iter::once(index))));
                 return if is_doubtful { Ok(false) } else { Err(missing) };
             };
             if is_copy {
-                self.pacer.count(chunk.bytes.len());
+                self.pacer.count(bytes.len());
             }
-            let written = self.blobs.files.write(body.upload, index, chunk.bytes, None).await;
+            let written = self.write(body, index, bytes, position).await;
             self.blobs.on_used(body.upload, Some(&body.name));
             written?;
             self.uncache_unless_home(&body.name, body.upload, index);
@@ -150,6 +181,37 @@ impl Sealer {
             .try_buffer_unordered(FETCHES)
             .try_fold(false, |is_any, is_new| async move { Ok(is_any || is_new) })
             .await
+    }
+
+    /// A chunk of this replica's full copy, which may be incomplete.
+    async fn own_chunk(&self, body: &LargeBody, index: u64, needs_proof: bool) -> Option<Bytes> {
+        match self.blobs.files.read(body, index).await {
+            Ok(chunk) => Some(chunk.bytes),
+            Err(UploadError::Damaged(_)) if !needs_proof && !self.blobs.names(body).await => {
+                Some(self.blobs.files.read_coming(body.upload, index).await.ok()?.0)
+            }
+            Err(_) => None,
+        }
+    }
+
+    async fn write(
+        &self,
+        body: &LargeBody,
+        index: u64,
+        bytes: Bytes,
+        position: Option<Position>,
+    ) -> Result<(), UploadError> {
+        let files = &self.blobs.files;
+        let Some(position) = position else {
+            return files.write(body.upload, index, bytes, None).await.map(drop);
+        };
+        if bytes.is_empty() {
+            return Err(UploadError::Beyond(index));
+        }
+        let hash = ChunkHasher::new(index).update(&bytes).finish(body.shape().chunks() == 1);
+        let is_written = files.write_piece(body.upload, Piece::encode(position, index, hash, &bytes)).await?;
+        debug_assert!(is_written, "a seal removes the shard of another position");
+        Ok(())
     }
 
     /// Waits until a background copy may fetch this chunk.

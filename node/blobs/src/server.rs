@@ -4,6 +4,7 @@ use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::coding::Position;
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::hash_tree::HashTree;
 use holdfast_core::ids::{ObjectName, UploadId};
@@ -15,12 +16,14 @@ use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_env::tasks;
 use node_storage::store::Store;
-use node_storage::uploads::UploadError;
+use node_storage::uploads::{Kind, ProvedPiece, UploadError};
 use node_storage::{LargeBody, Proved};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::aborted::Aborted;
+use crate::coding::holder::Holder;
+use crate::coding::stripe::{piece_from_wire, piece_to_wire};
 use crate::fetcher::ChunkFetcher;
 use crate::joiner::Joiner;
 use crate::local::LocalBlobs;
@@ -50,6 +53,7 @@ pub(crate) struct BlobServer {
     store: Store,
     blobs: Arc<LocalBlobs>,
     sealer: Arc<Sealer>,
+    holder: Arc<Holder>,
     fetcher: Arc<ChunkFetcher>,
     blob_repair: Arc<BlobRepair>,
     joiner: Arc<Joiner>,
@@ -62,10 +66,11 @@ impl BlobServer {
     pub(crate) fn new(
         store: Store,
         blobs: Arc<LocalBlobs>,
-        sealer: Arc<Sealer>,
+        holder: Arc<Holder>,
         fetcher: Arc<ChunkFetcher>,
         blob_repair: Arc<BlobRepair>,
     ) -> Self {
+        let sealer = holder.sealer.clone();
         let (copies, queued_copies) = (Semaphore::new(COPIES), Semaphore::new(COPIES_QUEUED_MAX));
         Self {
             joiner: Arc::new(Joiner::new(sealer.clone(), blob_repair.clone())),
@@ -75,6 +80,7 @@ impl BlobServer {
             store,
             blobs,
             sealer,
+            holder,
             fetcher,
             blob_repair,
         }
@@ -91,6 +97,9 @@ impl BlobServer {
         tasks::spawn(async move {
             let answer = match ask {
                 Ask::WriteChunk(asked) => this.on_write_chunk(asker, asked).await,
+                Ask::WritePiece(asked) => this.on_write_piece(asked).await,
+                Ask::Holds(asked) => this.holder.polls.on_holds(asked, &this.blob_repair.damage).await,
+                Ask::Names(asked) => this.holder.polls.on_names(asked).await,
                 Ask::CopyChunk(asked) => this.on_copy_chunk(asker, asked).await,
                 Ask::Join(asked) => this.on_join(asked).await,
                 Ask::KeepPartHashes(asked) => this.on_keep_part_hashes(&asked),
@@ -151,13 +160,9 @@ impl BlobServer {
         asked: v1::WriteChunkRequest,
     ) -> Result<Reply, Error> {
         let expected = (!asked.hash.is_empty()).then(|| hash_from_slice(&asked.hash)).transpose()?;
-        if self.blobs.size_of_object(id).await.is_some() {
-            sometimes!("a chunk comes when its upload has become an object");
-            return Err(Error::new(Code::Invalid, "the upload is complete: begin another"));
-        }
-        if !self.store.has_room_for_files() {
-            sometimes!("a chunk comes to a node whose disk is nearly full");
-            return Err(UploadError::DiskFull.into());
+        self.admit_chunk(id).await?;
+        if let Some(hash) = expected.filter(|_| self.blobs.files.has_shards()) {
+            self.blobs.files.check_chunk_fits(id, asked.index, &hash)?;
         }
         // Older nodes do not say whose chunk it is.
         let name = ObjectName::new(&asked.bucket, &asked.key).ok();
@@ -176,6 +181,43 @@ impl BlobServer {
             self.sealer.uncache_unless_home(&name, id, asked.index);
         }
         Ok(Reply::WriteChunk(v1::WriteChunkResponse { hash: hash.to_vec().into() }))
+    }
+
+    async fn on_write_piece(&self, asked: v1::WritePiece) -> Result<Reply, Error> {
+        let id = UploadId::from_slice(&asked.upload)?;
+        let name = ObjectName::new(&asked.bucket, &asked.key)?;
+        let Some(ProvedPiece { piece, .. }) = asked.piece.and_then(piece_from_wire) else {
+            self.fetcher.wrong_chunks.inc();
+            return Err(Error::new(
+                Code::ChecksumMismatch,
+                "a piece was corrupted between two nodes: send its chunk again",
+            ));
+        };
+        let hash = piece.chunk.hash;
+        let _claim = self.blobs.claim_of(id).read_owned().await;
+        self.blobs.files.expect_shards();
+        self.admit_chunk(id).await?;
+        self.blobs.files.check_chunk_fits(id, piece.index, &hash)?;
+        self.blobs.on_used(id, Some(&name));
+        let written = self.blobs.files.write_piece(id, piece).await;
+        self.blobs.on_used(id, Some(&name));
+        self.hurry_if_aborted(id);
+        Ok(match written.map_err(|error| self.blobs.judged(error))? {
+            true => Reply::WriteChunk(v1::WriteChunkResponse { hash: hash.to_vec().into() }),
+            false => Reply::ConfigUnknown(v1::ConfigUnknown {}),
+        })
+    }
+
+    async fn admit_chunk(&self, id: UploadId) -> Result<(), Error> {
+        if self.blobs.size_of_object(id).await.is_some() {
+            sometimes!("a chunk comes when its upload has become an object");
+            return Err(Error::new(Code::Invalid, "the upload is complete: begin another"));
+        }
+        if !self.store.has_room_for_files() {
+            sometimes!("a chunk comes to a node whose disk is nearly full");
+            return Err(UploadError::DiskFull.into());
+        }
+        Ok(())
     }
 
     async fn on_list_chunks(&self, asked: &v1::ListChunksRequest) -> Result<Reply, Error> {
@@ -210,18 +252,29 @@ impl BlobServer {
         let _claim = self.blobs.claim_of(body.upload).write_owned().await;
         // Another try of the same put may have come as far as its record.
         if !self.blobs.holds(&body).await {
-            let sealed = self.seal_or_replace(&body).await;
+            let position = if asked.as_shard { self.position_to_seal(&body).await? } else { None };
+            let sealed = self.seal_or_replace(&body, position).await;
             self.hurry_if_aborted(body.upload);
             sealed.map_err(|error| self.blobs.judged(error))?;
         }
         Ok(Reply::Seal(v1::SealReply {}))
     }
 
+    async fn position_to_seal(&self, body: &LargeBody) -> Result<Option<Position>, Error> {
+        let Some(storing) = self.holder.begin(body.name.partition()) else { return Ok(None) };
+        let files = self.blobs.files.files_of(body).await.map_err(|error| self.blobs.judged(error))?;
+        Ok(self.holder.position_to_seal(&storing.replica, body, &files).await)
+    }
+
     /// A chunk that a loss of power has torn looks like any other, until all of them are not the object. Where another
     /// replica has that, the mistake is here.
-    async fn seal_or_replace(self: &Arc<Self>, body: &LargeBody) -> Result<(), UploadError> {
+    async fn seal_or_replace(
+        self: &Arc<Self>,
+        body: &LargeBody,
+        position: Option<Position>,
+    ) -> Result<(), UploadError> {
         let (files, id) = (&self.blobs.files, body.upload);
-        let fetching = Fetching { patience: UNNAMED_PATIENCE, is_copy: false, needs_proof: false };
+        let fetching = Fetching { patience: UNNAMED_PATIENCE, is_copy: false, needs_proof: false, position };
         let sealed = self.sealer.seal(body, fetching).await;
         if sealed != Err(UploadError::Mismatch) || !files.is_unsealed(id) {
             return sealed;
@@ -232,7 +285,7 @@ impl BlobServer {
             return sealed;
         }
         tracing::warn!(name = %body.name, "an upload has other bytes here than elsewhere, and is fetched anew");
-        files.remove(id).await?;
+        files.discard(body, Kind::of(position)).await?;
         self.sealer.seal(body, Fetching { needs_proof: true, ..fetching }).await
     }
 
@@ -283,7 +336,16 @@ impl BlobServer {
             }
             return Ok(Reply::ReadChunk(Default::default()));
         }
-        let chunk = match self.blobs.files.read(&body, asked.index).await {
+        let mut read = self.blobs.files.read(&body, asked.index).await;
+        if self.blobs.files.has_shards() && matches!(read, Err(UploadError::Absent | UploadError::Damaged(_)))
+        {
+            if let Some(ProvedPiece { piece, proof }) = self.read_piece(&body, asked.index).await? {
+                return Ok(Reply::Piece(piece_to_wire(&piece, &proof)));
+            }
+            // A restored copy may have taken the shard's place meanwhile.
+            read = self.blobs.files.read(&body, asked.index).await;
+        }
+        let chunk = match read {
             Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),
             Err(error @ (UploadError::Absent | UploadError::Damaged(_))) if self.blobs.names(&body).await => {
                 self.blob_repair.on_damaged(body, asked.index, &error);
@@ -301,6 +363,23 @@ impl BlobServer {
         let (bytes, hash) = chunk.map_err(|error| self.blobs.judged(error))?;
         let hash = hash.to_vec().into();
         Ok(Reply::ReadChunk(v1::ReadChunkResponse { proof: bytes::Bytes::new(), hash, body: bytes }))
+    }
+
+    /// `None`: this replica has no intact piece of the chunk.
+    async fn read_piece(&self, body: &LargeBody, index: u64) -> Result<Option<ProvedPiece>, Error> {
+        let files = &self.blobs.files;
+        let read = match files.read_piece(body, index).await {
+            Err(UploadError::Absent) if !self.blobs.names(body).await => {
+                files.read_coming_piece(body.upload, index).await
+            }
+            // It may have been sealed and named meanwhile.
+            Err(UploadError::Absent) => files.read_piece(body, index).await,
+            read => read,
+        };
+        match read {
+            Err(UploadError::Absent | UploadError::Damaged(_)) => Ok(None),
+            read => read.map(Some).map_err(|error| self.blobs.judged(error)),
+        }
     }
 }
 

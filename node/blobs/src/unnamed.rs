@@ -133,6 +133,12 @@ impl Unnamed {
         true
     }
 
+    /// Keeps a file that other replicas may rely on, for longer each time and without an end.
+    pub(crate) fn ask_again_later(&mut self, id: UploadId) {
+        let waited = self.postponed.entry(id).or_insert_with(Instant::now).elapsed();
+        self.end_after(id, (waited / 2).min(READERS_FACTOR_MAX * self.readers_for()));
+    }
+
     pub(crate) fn forget_postponement(&mut self, id: UploadId) {
         self.postponed.remove(&id);
     }

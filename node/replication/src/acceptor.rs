@@ -13,7 +13,7 @@ use holdfast_core::term::{Ballot, Term};
 use holdfast_core::versions::may_displace;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
-use node_blobs::{Blobs, Holding};
+use node_blobs::{Arriving, Blobs, Holding};
 use node_cluster::{Cluster, CopyPacer};
 use node_env::tasks;
 use node_storage::name_of;
@@ -98,6 +98,12 @@ impl Acceptor {
 
     fn completes_unrecoverable(&self, name: &ObjectName) -> bool {
         self.cluster.view().is_some_and(|view| view.layout.completes_unrecoverable(name.partition()))
+    }
+
+    /// In a coded partition, an outdated leader can leave a half-written copy of a version whose shards are deleted already. It must be
+    /// completed before it can be collected, and nobody reads it meanwhile.
+    fn may_be_stray_copy(&self, name: &ObjectName) -> bool {
+        name.bucket.is_shadow() && self.blobs.coder.is_in_use()
     }
 
     /// Whether the own replica stands by this term: durably, and by no later one.
@@ -193,17 +199,26 @@ impl Acceptor {
             }));
             return;
         }
-        let Some(body) = op.large_body() else { return self.submit(op, on_done) };
+        if record.object().is_none_or(|object| object.body().upload().is_none()) {
+            return self.submit(op, on_done);
+        }
         let holding = if matches!(op, ReplicaOp::Install { .. }) {
             Holding::Copy
-        } else if record.version.0 != *ballot && self.completes_unrecoverable(name) {
+        } else if record.version.0 != *ballot
+            && (self.completes_unrecoverable(name) || self.may_be_stray_copy(name))
+        {
             Holding::Completion
         } else {
             Holding::Proposal
         };
-        let (this, register) = (self.clone(), name.clone());
+        let this = self.clone();
+        let register = name.clone();
+        let ballot = *ballot;
+        let record = record.clone();
         tasks::spawn(async move {
-            let Some(held) = this.blobs.hold(body, holding).await else {
+            let Some(held) =
+                this.blobs.hold(Arriving { register: &register, ballot, record: &record, holding }).await
+            else {
                 sometimes!("a replica cannot accept a record because it lacks the bytes");
 
                 return on_done(Err(StoreError::NotWhole(

@@ -26,7 +26,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_blobs::Blobs;
+use node_blobs::{Blobs, Renew};
 use node_cluster::Cluster;
 use node_env::{Env, Workers};
 use node_storage::store::Store;
@@ -47,9 +47,9 @@ pub use events::lane::Lane;
 pub use inventory::digest_of;
 pub use lister::Lister;
 pub use mutation::{Deleted, Mutation, NewObject, OutcomeAnswer, Write};
-pub use node_blobs::LocalBlobs;
 pub use node_blobs::{BlobRepair, Damage, DisplacedBodies, NotFetched};
 pub use node_blobs::{BlobReplicator, NewChunk};
+pub use node_blobs::{Coder, Lag, LocalBlobs, MissingVersions};
 pub use node_cluster::{CopyPacer, CopyRates};
 pub use node_cluster::{PeerReports, in_ms};
 pub use peer_service::PeerService;
@@ -80,6 +80,7 @@ pub struct Replication {
     pub blobs: Arc<LocalBlobs>,
     pub blob_repair: Arc<BlobRepair>,
     pub displaced: Arc<DisplacedBodies>,
+    pub coder: Arc<Coder>,
     pub pacer: Arc<CopyPacer>,
     pub reports: Arc<PeerReports>,
     pub peer_service: Arc<PeerService>,
@@ -173,7 +174,12 @@ impl Replication {
         workers.start("proposer", proposer.clone().run());
         workers
             .start("watch-polling", changes::poller::run(changes.clone(), cluster(), acceptor.hints.clone()));
-        blobs.start(&mut workers);
+        let renewer = router.clone();
+        let renew: Renew = Box::new(move |name, deadline| {
+            let router = renewer.clone();
+            Box::pin(async move { router.renew(&name, deadline).await.is_ok() })
+        });
+        blobs.start(&mut workers, renew);
         Ok(Self {
             acceptor,
             proposer,
@@ -188,6 +194,7 @@ impl Replication {
             blobs: blobs.local.clone(),
             blob_repair: blobs.repair.clone(),
             displaced: blobs.displaced.clone(),
+            coder: blobs.coder.clone(),
             pacer,
             reports,
             peer_service,

@@ -96,6 +96,9 @@ impl PeerService {
                 tasks::spawn(async move { reply(Reply::Layout(cluster.on_layout_told(theirs).await)) });
             }
             Ask::WriteChunk(_)
+            | Ask::WritePiece(_)
+            | Ask::Holds(_)
+            | Ask::Names(_)
             | Ask::CopyChunk(_)
             | Ask::Join(_)
             | Ask::KeepPartHashes(_)

@@ -312,7 +312,11 @@ impl Shared {
         let stays = step.is_some()
             || matches!(
                 request,
-                Request::WriteChunk(_) | Request::CopyChunk(_) | Request::Join(_) | Request::Seal(_)
+                Request::WriteChunk(_)
+                    | Request::WritePiece(_)
+                    | Request::CopyChunk(_)
+                    | Request::Join(_)
+                    | Request::Seal(_)
             );
         let call = PeerCall::begin(self.node, super::span_name(&request));
         let trace =
@@ -323,6 +327,7 @@ impl Shared {
             Request::Ping(_) => Outbox::push_first,
             // A chunk that comes after its upload was given up would stay.
             Request::WriteChunk(_)
+            | Request::WritePiece(_)
             | Request::CopyChunk(_)
             | Request::Join(_)
             | Request::Seal(_)
@@ -490,6 +495,7 @@ fn request_bytes(request: &Request) -> usize {
         Request::Accept(accept) => &accept.record,
         Request::Install(install) => &install.record,
         Request::WriteChunk(chunk) => return chunk.body.len() + 256,
+        Request::WritePiece(write) => return write.piece.as_ref().map_or(0, |piece| piece.body.len()) + 256,
         Request::Join(join) => return join.parts.iter().map(|part| part.inline.len() + 256).sum(),
         Request::Forward(v1::Forward { operation: Some(v1::forward::Operation::Put(put)), .. }) => {
             return put.body.len() + 256;

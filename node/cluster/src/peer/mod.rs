@@ -77,6 +77,7 @@ fn span_name(request: &v1::peer_request::Body) -> &'static str {
         Body::Forward(_) => "peer/Forward",
         Body::ListLocal(_) => "peer/List",
         Body::WriteChunk(_) => "peer/WriteChunk",
+        Body::WritePiece(_) => "peer/WritePiece",
         Body::CopyChunk(_) => "peer/CopyChunk",
         Body::Join(_) => "peer/Join",
         Body::ReadChunk(_) => "peer/ReadChunk",

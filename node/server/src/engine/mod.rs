@@ -78,6 +78,8 @@ pub struct EngineParts {
 pub(crate) struct EngineOptions {
     /// The first layout waits for a zone for each replica.
     pub(crate) waits_for_zones: bool,
+    /// The first layout's erasure code.
+    pub(crate) code: Option<holdfast_core::coding::Code>,
     pub(crate) repair: crate::config::RepairSettings,
     /// The feed of the process's watchers.
     pub(crate) changes: Arc<ChangeFeed>,
@@ -147,6 +149,7 @@ impl Engine {
             direct_repair_max: options.repair.direct_max,
             bootstrap_nodes: parts.bootstrap_nodes,
             replication: parts.replication,
+            code: options.code,
             tombstone_expiry: parts.tombstone_expiry,
             scrub_every: parts.scrub_every,
             accept_loss: parts.accept_loss,
