@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use holdfast_core::coding::Code;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::NodeId;
-use holdfast_core::placement::{Layout, PlanError, first_layout};
+use holdfast_core::placement::{Layout, PlanError, first_coded_layout, first_layout};
 use holdfast_core::sometimes;
 use node_cluster::registry::{HeldLayout, LayoutWrite, NodeEntry, RegistryView};
 use node_cluster::{Cluster, ClusterView, is_forked, is_outdated};
@@ -52,6 +54,7 @@ pub(crate) struct Bootstrap {
     bootstrap_nodes: usize,
     waits_for_zones: bool,
     replication: u8,
+    code: Option<Code>,
     /// There is a new layout, which the registry may lack.
     in_force: Notify,
 }
@@ -59,9 +62,9 @@ pub(crate) struct Bootstrap {
 impl Bootstrap {
     pub(crate) fn new(
         cluster: Arc<Cluster>,
-        &MaintenanceOptions { bootstrap_nodes, waits_for_zones, replication, .. }: &MaintenanceOptions,
+        &MaintenanceOptions { bootstrap_nodes, waits_for_zones, replication, code, .. }: &MaintenanceOptions,
     ) -> Self {
-        Self { in_force: Notify::default(), cluster, bootstrap_nodes, waits_for_zones, replication }
+        Self { in_force: Notify::default(), cluster, bootstrap_nodes, waits_for_zones, replication, code }
     }
 
     pub(crate) fn on_layout(&self, _: &ClusterView) {
@@ -71,6 +74,13 @@ impl Bootstrap {
     /// Makes the first layout once enough nodes are registered; gives a registry that was emptied, or restored from an
     /// older copy, the layout that this node knows.
     pub(crate) async fn run(self: Arc<Self>) {
+        if let Some(code) = self.code
+            && self.cluster.view().is_some_and(|view| view.layout.code != Some(code))
+        {
+            tracing::warn!(
+                "the setting coding = {code} applies only to a new cluster: `holdfast cluster apply --coding {code}` converts this one"
+            );
+        }
         let mut views = self.cluster.registry.view();
         let mut waits = REJOIN_EVERY.0;
         loop {
@@ -128,14 +138,18 @@ impl Bootstrap {
                     return Tried::Nothing;
                 }
                 let zones = BTreeSet::from_iter(nodes.values().map(|entry| &entry.zone)).len();
-                if self.waits_for_zones && zones < usize::from(self.replication) {
+                if self.waits_for_zones && self.code.is_none() && zones < usize::from(self.replication) {
                     tracing::warn!(
                         zones,
                         "no first layout yet: start a machine in another zone, or set --bootstrap-nodes"
                     );
                     return Tried::Nothing;
                 }
-                match plan_first(&nodes, self.replication) {
+                if self.code.is_some() && nodes.values().any(|entry| entry.features < FeatureLevel::MERGE) {
+                    tracing::warn!("no first layout yet: erasure coding needs release 0.4.0 on every node");
+                    return Tried::Nothing;
+                }
+                match plan_first(&nodes, self.replication, self.code) {
                     Ok(layout) => (Why::First, self.cluster.registry.create_layout(&layout).await),
                     Err(error) => {
                         tracing::warn!(%error, "no first layout yet");
@@ -189,9 +203,13 @@ impl Bootstrap {
     }
 }
 
-fn plan_first(nodes: &BTreeMap<NodeId, NodeEntry>, replication: u8) -> Result<Layout, PlanError> {
+fn plan_first(
+    nodes: &BTreeMap<NodeId, NodeEntry>,
+    replication: u8,
+    code: Option<Code>,
+) -> Result<Layout, PlanError> {
     let members = nodes.iter().map(|(id, entry)| (*id, new_member(entry))).collect();
-    first_layout(&members, replication)
+    code.map_or_else(|| first_layout(&members, replication), |code| first_coded_layout(&members, code))
 }
 
 /// Registered nodes that can be there: of those with the same address only the last that was started. One whose folder
@@ -220,7 +238,7 @@ mod tests {
             full: false,
             is_encrypted: false,
             data_keys: Vec::new(),
-            features: holdfast_core::feature_level::FeatureLevel::SUPPORTED,
+            features: FeatureLevel::SUPPORTED,
             client_url: format!("http://{peer}"),
             peer_address: peer.to_owned(),
             zone: peer.to_owned(),

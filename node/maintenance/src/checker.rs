@@ -158,10 +158,13 @@ impl Evidence {
         let lost = layout.without_quorum(stays_up, |_, _| true);
         let doubtful = layout.without_quorum(stays_up, holds_all);
         if lost > 0 {
-            let replication = layout.replication;
-            self.result.obstacles.push(format!(
-                "{lost} partitions would have no quorum (the replication factor is {replication})"
-            ));
+            let reason = match layout.code {
+                Some(code) => {
+                    format!("coding {code} needs {} of {} shards", code.data_shards(), code.shards())
+                }
+                None => format!("the replication factor is {}", layout.replication),
+            };
+            self.result.obstacles.push(format!("{lost} partitions would have no quorum ({reason})"));
             self.name(self.missing(), "down");
             self.name(self.answering(|reply| reply.full), "full");
             self.name(self.answering(|reply| reply.confirmed.is_none()), "older than 0.4.0, so not checked");

@@ -20,6 +20,7 @@ use node_env::Workers;
 use tokio::time::timeout;
 
 use crate::anti_entropy::AntiEntropy;
+use crate::converter::Converter;
 use crate::members::{follow, new_member, refuse_zones};
 use crate::presence::Presence;
 use crate::repair_guard::RepairGuard;
@@ -117,7 +118,7 @@ impl Controller {
             }
             return again;
         }
-        if layout.moves() > 0 {
+        if layout.moves() > 0 || layout.unconverted() > 0 {
             again = again.min(Some(LOOK_EVERY));
         }
         let known = self.cluster.view().map(|view| view.nodes.clone()).unwrap_or_default();
@@ -172,6 +173,9 @@ impl Controller {
         }
         let is_troubled = |node| silent.contains(&node) || full.contains(&node) || cut_off.contains(&node);
         let next = next.in_waves_despite(&stuck, layout, patience.wave, answers, is_troubled);
+        let converter =
+            Converter { layout, answering: &answering, caught_up: &caught_up, wave: patience.wave };
+        let next = converter.advance(&self.reporter, next).await;
         if next == **layout {
             presence.settled = settled(layout.version);
             return again;

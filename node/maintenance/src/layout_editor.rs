@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_core::background::{Amount, copy_time};
+use holdfast_core::coding::{self, parse_setting};
 use holdfast_core::error::{Code, Error, Invalid};
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::placement::{Crowding, Layout, Leaving, Loss, Member, PlanError, next_layout_sparing};
+use holdfast_core::placement::{
+    Conversion, Crowding, Layout, Leaving, Loss, Member, PlanError, check_code, next_layout_sparing,
+};
 use holdfast_proto::v1;
 use node_cluster::registry::{LayoutWrite, RegistryError, RegistryView};
 use node_cluster::{Cluster, ClusterView, no_layout};
@@ -15,6 +19,7 @@ use node_replication::in_ms;
 use crate::announcer::Announcer;
 use crate::arrivals::{Arrivals, check_room};
 use crate::controller::LOOK_EVERY;
+use crate::converter;
 use crate::members::{follow, new_member, refuse_zones};
 use crate::reporter::{Holdings, Reporter};
 use crate::survey::{Moves, Survey};
@@ -24,6 +29,9 @@ pub(crate) const NOT_ACCEPTED: Error = Error::new(
     "too few nodes respond, or one has a newer layout than the registry: this change was not made. Retry shortly, \
      start more nodes, or check that this node has the cluster's current secrets",
 );
+
+/// The replication factor after `--coding off`, unless the operator gives one.
+const REPLICATION_UNCODED: u32 = 3;
 
 /// Plans and applies operators' layout changes.
 pub struct LayoutEditor {
@@ -54,6 +62,7 @@ impl LayoutEditor {
         }
         let lost = change.lost.iter().map(|id| id.parse()).collect::<Result<BTreeSet<NodeId>, _>>()?;
         let (mut next, loss) = match change {
+            change if !change.coding.is_empty() => (self.recoded(&layout, change)?, Loss::default()),
             change if !lost.is_empty() => self.without_lost(&layout, change, &lost).await?,
             // Nothing else is wanted, not even what is due.
             v1::ChangeLayoutRequest { paused: Some(_), drain, undrain, replication: 0, .. }
@@ -61,9 +70,14 @@ impl LayoutEditor {
             {
                 (Layout::clone(&layout), Loss::default())
             }
-            change => (self.planned(&layout, change)?, Loss::default()),
+            change => (self.planned(&layout, change, layout.code)?, Loss::default()),
         };
-        if !change.drain.is_empty() || next.replication > layout.replication {
+        let mut coding = None;
+        if !change.coding.is_empty() {
+            let holdings = self.reporter.ask_holdings(next.nodes.keys().copied()).await;
+            coding = Some(converter::plan(&layout, &next, &holdings, self.wave)?);
+        }
+        if !change.drain.is_empty() || next.replication > layout.replication && next.code == layout.code {
             check_room(&layout, &next, &self.reporter.ask_holdings(next.nodes.keys().copied()).await)?;
         }
         if lost.is_empty() && next != *layout {
@@ -104,11 +118,44 @@ impl LayoutEditor {
         }
         let holdings = self.reporter.ask_holdings(next.nodes.keys().copied()).await;
         let version = if change.dry_run { layout.version } else { next.version };
-        Ok(v1::ChangeLayoutResponse { layout_version: version, ..told(&next, &holdings, self.wave, loss) })
+        let undecodable = layout.undecodable_without(&lost);
+        let sizes = converter::sizes(&layout, &holdings);
+        Ok(v1::ChangeLayoutResponse {
+            layout_version: version,
+            coding,
+            undecodable: undecodable.iter().count() as u32,
+            undecodable_bytes: undecodable
+                .iter()
+                .map(|partition| sizes[partition.index()].large)
+                .fold(0, u64::saturating_add),
+            ..told(&next, &holdings, self.wave, loss)
+        })
+    }
+
+    /// The layout that begins a conversion to the wanted coding.
+    fn recoded(&self, layout: &Layout, change: &v1::ChangeLayoutRequest) -> Result<Layout, Invalid> {
+        let code = parse_setting(&change.coding)?;
+        if [&change.drain, &change.undrain, &change.lost].iter().any(|nodes| !nodes.is_empty()) {
+            return Err(Invalid::new("change the coding and the nodes one after the other"));
+        }
+        if self.cluster.peers.identity.gate.level() < FeatureLevel::MERGE {
+            return Err(Invalid::new("erasure coding needs cluster feature level 5: upgrade every node"));
+        }
+        let replication = match code {
+            Some(code) if change.replication == 0 => code.replication().into(),
+            None if change.replication == 0 && layout.code.is_some() => REPLICATION_UNCODED,
+            _ => change.replication,
+        };
+        self.planned(layout, &v1::ChangeLayoutRequest { replication, ..change.clone() }, code)
     }
 
     /// The layout that an operator's change leads to, with all nodes that are registered.
-    fn planned(&self, layout: &Layout, change: &v1::ChangeLayoutRequest) -> Result<Layout, Invalid> {
+    fn planned(
+        &self,
+        layout: &Layout,
+        change: &v1::ChangeLayoutRequest,
+        code: Option<coding::Code>,
+    ) -> Result<Layout, Invalid> {
         let seen = self.cluster.registry.view().borrow().clone();
         let mut nodes = with_registered(layout, &seen);
         for (id, entry) in &seen.nodes {
@@ -128,6 +175,16 @@ impl LayoutEditor {
             0 => layout.replication,
             copies => u8::try_from(copies).unwrap_or(u8::MAX),
         };
+        if let Some(code) = code.filter(|code| code.replication() != replication) {
+            return Err(Invalid::owned(format!(
+                "coding {code} has one replica for each of its {} shards: for another number, add --coding off",
+                code.shards()
+            )));
+        }
+        let new_code = code.filter(|_| code != layout.code);
+        if let Some(code) = new_code {
+            check_code(&nodes, code).map_err(|error| Invalid::owned(error.to_string()))?;
+        }
         let refused = if change.share_zones { None } else { refuse_zones(layout, &mut nodes, replication) };
         // A drain goes on with the old zones: a failing disk must not wait for another node's settings.
         if change.drain.is_empty()
@@ -139,7 +196,13 @@ impl LayoutEditor {
         let answering = self.survey.nodes_answering(layout, &seen);
         let is_there = |node| answering.contains(&node);
         let full = self.survey.full_nodes(&seen);
-        let next = match next_layout_sparing(layout, &nodes, replication, &full, is_there) {
+        let next = match next_layout_sparing(
+            &Layout { code, ..layout.clone() },
+            &nodes,
+            replication,
+            &full,
+            is_there,
+        ) {
             Err(PlanError::TooFewNodes { needed, have }) if !change.drain.is_empty() => {
                 return Err(Invalid::owned(format!(
                     "after this drain {have} nodes would be left for {needed} replicas of every \
@@ -147,6 +210,8 @@ impl LayoutEditor {
                     needed - have,
                     if have == 0 {
                         String::new()
+                    } else if code.is_some() {
+                        ", or choose a narrower code with `holdfast cluster apply --coding`".to_owned()
                     } else {
                         format!(", or `holdfast cluster apply --replication {have}`")
                     }
@@ -156,12 +221,14 @@ impl LayoutEditor {
         };
         // What is so already is not this change's doing.
         let (before, after) = (Crowding::of(layout), Crowding::of(&next));
-        if !change.share_zones && after.is_worse_than(before) {
+        if !change.share_zones && new_code.is_none() && after.is_worse_than(before) {
             // That word would count for them too.
             let besides = refused.map(|refusal| format!(". Before you do: {refusal}")).unwrap_or_default();
             return Err(Invalid::owned(crowded(replication, before, after) + &besides));
         }
-        Ok(next.in_waves(layout, self.wave, is_there, |node| !is_there(node) || full.contains(&node)))
+        let next = next.in_waves(layout, self.wave, is_there, |node| !is_there(node) || full.contains(&node));
+        // Only the controller begins to convert partitions, since it watches the free space.
+        Ok(next.converted(layout, &Conversion::default()))
     }
 
     /// The layout that goes on without nodes whose disks are gone for good. What is left is copied later: that is the
@@ -302,12 +369,12 @@ fn told(
         nodes: nodes.collect(),
         outdated: loss.outdated,
         gone: loss.gone,
-        check: None,
         records,
         bytes,
         copies_unmeasured,
         idle_ms: in_ms(time.idle.saturating_add(between)),
         busy_ms: in_ms(time.busy.saturating_add(between)),
+        ..v1::ChangeLayoutResponse::default()
     }
 }
 

@@ -10,10 +10,12 @@ mod body_repair;
 mod bootstrap;
 mod checker;
 mod controller;
+mod converter;
 mod copy_sweeper;
 mod corruption;
 mod etcd_check;
 mod fencer;
+mod file_check;
 mod garbage_collector;
 mod layout_editor;
 mod leader_balancer;
@@ -51,6 +53,7 @@ use crate::controller::Controller;
 use crate::copy_sweeper::CopySweeper;
 use crate::corruption::Corruption;
 use crate::fencer::Fencer;
+use crate::file_check::FileCheck;
 use crate::garbage_collector::GarbageCollector;
 use crate::leader_balancer::LeaderBalancer;
 use crate::range_diff::RangeDiff;
@@ -75,6 +78,8 @@ pub struct MaintenanceOptions {
     pub waits_for_zones: bool,
     /// The first layout's replication factor.
     pub replication: u8,
+    /// The first layout's erasure code.
+    pub code: Option<holdfast_core::coding::Code>,
     /// How long a tombstone is kept.
     pub tombstone_expiry: Duration,
     /// The period of the scrub.
@@ -137,6 +142,11 @@ impl Maintenance {
             copier.clone(),
             pacer.clone(),
             corruption.clone(),
+            FileCheck {
+                cluster: cluster(),
+                coder: replication.coder.clone(),
+                versions: replication.versions.clone(),
+            },
         ));
         cluster().observe(&rebalancer, Rebalancer::on_layout);
         workers.start("rebalancing", rebalancer.clone().run());
@@ -172,6 +182,7 @@ impl Maintenance {
             store(),
             blob_repair.clone(),
             blobs.clone(),
+            replication.coder.clone(),
             options.scrub_every,
         ));
         let on_demand = Arc::new(OnDemandScrub::new(
@@ -218,6 +229,7 @@ impl Maintenance {
             anti_entropy: anti_entropy.clone(),
             rebalancer: rebalancer.clone(),
             corruption,
+            coder: replication.coder.clone(),
             scrubber,
             on_demand,
             repair_holds: Default::default(),

@@ -54,6 +54,7 @@ mod tests {
     fn layout(moving: usize, paused: bool) -> Layout {
         let place = |at| PartitionLayout {
             config: ConfigVersion(1),
+            coding: Default::default(),
             replicas: vec![NodeId(1)],
             next: (at < moving).then(|| vec![NodeId(2)]),
         };
@@ -62,6 +63,7 @@ mod tests {
             cluster: 0,
             version: 1,
             replication: 1,
+            code: None,
             paused,
             nodes: BTreeMap::new(),
             partitions,

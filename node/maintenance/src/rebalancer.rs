@@ -3,6 +3,8 @@
 //! First more than half of the old replicas promise to follow no leader of an older config any more. From then on all
 //! that was chosen before the move is on one of these, and all that is chosen since comes here by itself. So this node
 //! compares what it holds with what they list, and fetches what it lacks ([`RecordCopier`]).
+//!
+//! A partition that converts to or from erasure coding is caught up with in the same way.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::background::Amount;
-use holdfast_core::ids::{ObjectName, Partition};
+use holdfast_core::coding::Replica;
+use holdfast_core::ids::{NodeId, ObjectName, Partition};
 use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::Digest;
@@ -29,6 +32,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::corruption::Corruption;
 use crate::fencer::Fencer;
+use crate::file_check::FileCheck;
 use crate::misses::Misses;
 use crate::progress::Progress;
 use crate::record_copier::{RETRY_EVERY, RecordCopier, Refusals, Sources};
@@ -67,6 +71,7 @@ pub(crate) struct Rebalancer {
     copier: Arc<RecordCopier>,
     pacer: Arc<CopyPacer>,
     corruption: Arc<Corruption>,
+    files: FileCheck,
     /// There may be something to copy or drop.
     moving: Notify,
     progress: Mutex<Progress>,
@@ -84,6 +89,7 @@ impl Rebalancer {
         copier: Arc<RecordCopier>,
         pacer: Arc<CopyPacer>,
         corruption: Arc<Corruption>,
+        files: FileCheck,
     ) -> Self {
         Self {
             moving: Notify::default(),
@@ -96,6 +102,7 @@ impl Rebalancer {
             copier,
             pacer,
             corruption,
+            files,
         }
     }
 
@@ -274,7 +281,7 @@ impl Rebalancer {
         let caught_up = self.caught_up.lock();
         let is_arriving = |partition: &Partition| {
             let place = view.layout.partition(*partition);
-            place.next.as_ref().is_some_and(|next| next.contains(&self.cluster.me))
+            place.must_catch_up().contains(&self.cluster.me)
                 && caught_up.get(partition) != Some(&place.config)
         };
         Partition::all().filter(is_arriving).collect()
@@ -288,7 +295,7 @@ impl Rebalancer {
         let caught_up = self.caught_up.lock();
         let has = |partition: &Partition| {
             let place = view.layout.partition(*partition);
-            place.next.is_some() && caught_up.get(partition) == Some(&place.config)
+            !place.must_catch_up().is_empty() && caught_up.get(partition) == Some(&place.config)
         };
         // What moves here has arrived when the bytes of its large objects are whole, too: others remove theirs then.
         let damaged = self.corruption.holding_moves(&view.layout);
@@ -300,10 +307,10 @@ impl Rebalancer {
     pub(crate) fn stuck(&self, view: &ClusterView) -> PartitionSet {
         let is_current = |partition: Partition, config: ConfigVersion| {
             let place = view.layout.partition(partition);
-            place.next.is_some() && place.config == config
+            !place.must_catch_up().is_empty() && place.config == config
         };
         let mut stuck = PartitionSet::default();
-        if view.layout.partitions.iter().all(|place| place.next.is_none()) {
+        if view.layout.partitions.iter().all(|place| place.must_catch_up().is_empty()) {
             return stuck;
         }
         for (partition, (config, _)) in &*self.missed.lock() {
@@ -348,7 +355,10 @@ impl Rebalancer {
         if copied > 0 {
             // All keys: others give up their copies on this word, which short digests are not good enough for.
             let copied = self.copier.copy(&view, sources, vec![KeyRange::default()]).await;
-            held.extend(copied.complete);
+            let is_enough = |partition: &Partition| {
+                self.is_enough(&view, *partition, |node| copied.sources[partition].contains(&node))
+            };
+            held.extend(copied.complete.iter().copied().filter(is_enough));
             is_refused = copied.is_refused;
             let missed = copied.missed.into_iter();
             self.missed
@@ -374,6 +384,11 @@ impl Rebalancer {
                 self.missed.lock().insert(partition, (config(partition), Misses::Keys(keys)));
             }
         }
+        let lagging = self.files.lagging(&view, &held.iter().copied().collect()).await;
+        held.retain(|partition| !lagging.contains(*partition));
+        self.missed
+            .lock()
+            .extend(lagging.iter().map(|partition| (partition, (config(partition), Misses::Many))));
         self.missed.lock().retain(|partition, _| !held.contains(partition));
         if !held.is_empty() {
             tracing::info!(
@@ -385,6 +400,16 @@ impl Rebalancer {
         }
         self.caught_up.lock().extend(held.into_iter().map(|partition| (partition, config(partition))));
         is_refused
+    }
+
+    /// Whether a comparison with these sources suffices. A coded partition needs every staying replica.
+    fn is_enough(
+        &self,
+        view: &ClusterView,
+        partition: Partition,
+        is_source: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        Replica::new(self.cluster.me, view.layout.partition(partition)).has_compared_enough(is_source)
     }
 
     /// Those of which this node holds what the old replicas do, and whom it must compare the others with. In neither:
@@ -400,7 +425,9 @@ impl Rebalancer {
                 self.fencer.close_older_configs(view, &std::mem::take(&mut partitions)).await
             {
                 let replicas = &view.layout.partition(partition).replicas;
-                if digests.len() * 2 <= replicas.len() {
+                if digests.len() * 2 <= replicas.len()
+                    || !self.is_enough(view, partition, |node| digests.contains_key(&node))
+                {
                     sometimes!("too few of a moving partition's replicas answer for it to be copied");
                     continue;
                 }

@@ -55,6 +55,8 @@ pub(crate) type Sources = BTreeMap<Partition, Vec<NodeId>>;
 pub(crate) struct Copied {
     /// The partitions of which nothing is lacking any more.
     pub(crate) complete: Vec<Partition>,
+    /// The replicas that have answered to the end, for each of those.
+    pub(crate) sources: Sources,
     /// The partitions that were compared to the end, and lack only these records. Empty after a refusal.
     pub(crate) missed: BTreeMap<Partition, Misses>,
     /// Pages of keys that were walked over: what it cost, however long some disk or peer was waited for.
@@ -139,7 +141,7 @@ impl RecordCopier {
         let mut pages = 0;
         ranges.reverse();
         let mut compared = loop {
-            let Some(range) = ranges.pop() else { break Vec::from_iter(sources.into_keys()) };
+            let Some(range) = ranges.pop() else { break Vec::from_iter(sources.keys().copied()) };
             let Some(now) = self.cluster.view() else { break Vec::new() };
             // Of what damage has taken, this node cannot tell what it lacks: that comes back another way, or waits.
             let lost = self.store.lost();
@@ -203,7 +205,7 @@ impl RecordCopier {
         let is_refused = no_room.is_for_some();
         let incomplete = Vec::from_iter(compared.extract_if(.., |partition| missed.contains_key(partition)));
         missed.retain(|partition, _| incomplete.contains(partition) && !is_refused);
-        Copied { complete: compared, missed, pages, is_refused }
+        Copied { complete: compared, sources, missed, pages, is_refused }
     }
 
     /// Whether the move of this partition restores redundancy.

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use holdfast_core::background::Amount;
 use holdfast_core::ids::{NodeId, Partition};
-use holdfast_core::placement::receivable_bytes;
+use holdfast_core::partition_set::PartitionSet;
+use holdfast_core::placement::{PartitionBytes, receivable_bytes};
 use holdfast_proto::v1;
 use node_cluster::Cluster;
 use node_env::Disk;
-use node_replication::{CopyPacer, PeerReports, Proposer, in_ms};
+use node_replication::{Coder, CopyPacer, PeerReports, Proposer, in_ms};
 use node_storage::store::Store;
 use parking_lot::Mutex;
 
@@ -26,8 +27,12 @@ const NAMED_MAX: usize = 10;
 
 /// What a node holds, and how fast it takes more.
 pub(crate) struct Holdings {
-    /// By partition.
+    /// By partition, with coded bodies as shards.
     pub(crate) amounts: Vec<Amount>,
+    /// By partition. Empty from releases before 0.4.0.
+    pub(crate) sizes: Vec<PartitionBytes>,
+    /// The partitions in which it may have full copies that await shrinking.
+    pub(crate) unshrunk: PartitionSet,
     /// Bytes a second that it copies at most.
     pub(crate) copy_rate_max: Option<u64>,
     /// The bytes that it can receive and still take puts.
@@ -47,6 +52,7 @@ pub(crate) struct Reporter {
     pub(crate) anti_entropy: Arc<AntiEntropy>,
     pub(crate) rebalancer: Arc<Rebalancer>,
     pub(crate) corruption: Arc<Corruption>,
+    pub(crate) coder: Arc<Coder>,
     pub(crate) scrubber: Arc<Scrubber>,
     pub(crate) on_demand: Arc<OnDemandScrub>,
     /// From the controller: why it does not repair away from a zone.
@@ -59,7 +65,14 @@ impl Reporter {
         if asked.copying {
             self.pacer.on_copying();
         }
-        let amounts = self.store.amounts();
+        let mut amounts = self.store.amounts();
+        let sizes = if asked.by_partition || self.coder.is_in_use() { self.sizes() } else { Vec::new() };
+        if let Some(view) = self.cluster.view() {
+            for ((amount, size), place) in amounts.iter_mut().zip(&sizes).zip(&view.layout.partitions) {
+                let spared_bytes = size.on_replica(None) - size.on_replica(place.coding.code());
+                amount.bytes = amount.bytes.saturating_sub(spared_bytes);
+            }
+        }
         let Amount { records, bytes } = amounts.iter().copied().sum();
         let strain = self.pacer.strain();
         let scrubbed = self.scrubber.scrub_status();
@@ -96,14 +109,39 @@ impl Reporter {
         };
         let each = amounts.iter().filter(|_| asked.by_partition);
         let (records, bytes) = each.map(|amount| (amount.records, amount.bytes)).unzip();
+        let (small_bytes, large_bytes) =
+            sizes.iter().filter(|_| asked.by_partition).map(|size| (size.small, size.large)).unzip();
+        let unshrunk = asked.by_partition.then(|| self.coder.unshrunk().partitions.as_bytes().to_vec());
         let scrub = (asked.scrub != 0).then(|| self.on_demand.on_scrub(asked.scrub));
         v1::ReportReply {
             report: Some(report),
             records,
             bytes,
+            small_bytes,
+            large_bytes,
+            unshrunk: unshrunk.unwrap_or_default().into(),
             scrub,
             details: self.details_of(self.cluster.me).map(Box::new),
         }
+    }
+
+    /// The store counts no large bodies, but knows the total of the small ones. Keys hash evenly, so each partition has about the same share.
+    fn sizes(&self) -> Vec<PartitionBytes> {
+        let amounts = self.store.amounts();
+        let space = self.store.space();
+        let inline_bytes = space.segment_bytes.saturating_sub(space.garbage_bytes);
+        PartitionBytes::estimate(&amounts, inline_bytes)
+    }
+
+    fn unshrunk_bytes(&self) -> u64 {
+        let unshrunk = self.coder.unshrunk();
+        let Some(view) = self.cluster.view().filter(|_| !unshrunk.partitions.is_empty()) else { return 0 };
+        let sizes = self.sizes();
+        let coded = unshrunk
+            .unwalked
+            .iter()
+            .filter(|partition| view.layout.partition(*partition).coding.code().is_some());
+        unshrunk.queued_bytes + coded.map(|partition| sizes[partition.index()].large).sum::<u64>()
     }
 
     /// The latest details of a node.
@@ -123,6 +161,7 @@ impl Reporter {
             corrupt_objects: corrupt.len() as u64,
             corrupt_names: corrupt.iter().take(NAMED_MAX).map(ToString::to_string).collect(),
             stuck_partitions: stuck.iter().count() as u32,
+            unshrunk_bytes: self.unshrunk_bytes(),
             repair_holds,
             unix_ms,
             ..self.cluster.details()
@@ -144,17 +183,25 @@ impl Reporter {
         nodes: impl Iterator<Item = NodeId>,
     ) -> BTreeMap<NodeId, Holdings> {
         let asked = nodes.map(async |node| {
-            let v1::ReportReply { report, records, bytes, .. } =
+            let v1::ReportReply { report, records, bytes, small_bytes, large_bytes, unshrunk, .. } =
                 self.ask_report(node, v1::Report { by_partition: true, ..v1::Report::default() }).await?;
             let amounts: Vec<_> =
                 records.into_iter().zip(bytes).map(|(records, bytes)| Amount { records, bytes }).collect();
             let v1::NodeReport { copy_rate_max, free_bytes, reserve_bytes, machine, index_device, .. } =
                 report?;
+            let sizes = small_bytes
+                .into_iter()
+                .zip(large_bytes)
+                .map(|(small, large)| PartitionBytes { small, large })
+                .collect();
+            let unshrunk = PartitionSet::from_bytes(&unshrunk).unwrap_or_default();
             let index_device = index_device.map(|device| (machine, device));
             let usable_bytes =
                 receivable_bytes(free_bytes, reserve_bytes.unwrap_or(self.store.reserve_bytes()));
-            (amounts.len() == usize::from(Partition::COUNT))
-                .then_some((node, Holdings { amounts, copy_rate_max, usable_bytes, index_device }))
+            (amounts.len() == usize::from(Partition::COUNT)).then_some((
+                node,
+                Holdings { amounts, sizes, unshrunk, copy_rate_max, usable_bytes, index_device },
+            ))
         });
         join_all(asked).await.into_iter().flatten().collect()
     }

@@ -94,7 +94,8 @@ pub(crate) fn needless_risk(view: &ClusterView) -> Option<String> {
         let members = layout.nodes.iter().filter(|(_, member)| !member.is_removed());
         let domains = BTreeSet::from_iter(members.filter_map(|(node, _)| domain_of(*node))).len();
         let partitions = layout.placements().risk(domain_of, |_| true).partitions;
-        ((3..=domains).contains(&layout.replication.into()) && partitions > 0).then(|| {
+        let needed = layout.code.map_or(layout.replication.into(), |code| code.zones_min());
+        ((3..=domains).contains(&needed) && partitions > 0).then(|| {
             format!("{partitions} partitions would not survive the loss of one of the {domains} {loss}s")
         })
     };

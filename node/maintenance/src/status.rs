@@ -171,6 +171,8 @@ impl Status {
         status.layout_version = view.layout.version;
         status.paused = view.layout.paused;
         status.replication = u32::from(view.layout.replication);
+        status.coding = view.layout.code.map(|code| code.to_string()).unwrap_or_default();
+        status.unconverted = view.layout.unconverted() as u32;
         (status.moved, status.moves_left_ms) = self.rebalancer.progress();
         let mut counts =
             v1::PartitionCounts { total: u32::from(Partition::COUNT), ..v1::PartitionCounts::default() };

@@ -92,10 +92,10 @@ impl Survey {
         Some(next.but_for(layout, is_disputed))
     }
 
-    /// Asks the next replicas of all moving partitions how far they are.
+    /// Asks the next replicas of all moving and converting partitions how far they are.
     pub(crate) async fn moves(&self, layout: &Layout) -> Moves {
         let asked: BTreeSet<NodeId> =
-            layout.partitions.iter().flat_map(|place| place.next.iter().flatten()).copied().collect();
+            layout.partitions.iter().flat_map(PartitionLayout::must_catch_up).copied().collect();
         let answers = asked.into_iter().map(async |node| (node, self.ask_census(node).await));
         let placement_id = layout.placement_id();
         let mut moves = Moves::default();

@@ -357,6 +357,7 @@ fn audit_subject(change: &v1::ChangeLayoutRequest) -> String {
             .map(|(name, ids)| format!("{name}={}", ids.join(","))),
     );
     parts.extend((change.replication > 0).then(|| format!("replication={}", change.replication)));
+    parts.extend((!change.coding.is_empty()).then(|| format!("coding={}", change.coding)));
     parts.extend(change.paused.map(|paused| format!("paused={paused}")));
     parts.extend(change.share_zones.then(|| "share_zones=true".to_owned()));
     parts.extend(

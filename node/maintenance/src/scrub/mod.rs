@@ -13,7 +13,7 @@ use holdfast_core::background::{Amount, scrub_rest};
 use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::limit::Period;
 use node_env::{Env, Workers};
-use node_replication::{BlobRepair, LocalBlobs};
+use node_replication::{BlobRepair, Coder, LocalBlobs};
 use node_storage::LargeBody;
 use node_storage::store::{Checked, Store};
 use node_storage::uploads::UploadError;
@@ -49,6 +49,7 @@ pub(crate) struct Scrubber {
     store: Store,
     blob_repair: Arc<BlobRepair>,
     blobs: Arc<LocalBlobs>,
+    coder: Arc<Coder>,
     every: Duration,
     place: Mutex<Place>,
     /// Held while memory is compared with the disk: the store keeps the findings of one pass.
@@ -63,6 +64,7 @@ impl Scrubber {
         store: Store,
         blob_repair: Arc<BlobRepair>,
         blobs: Arc<LocalBlobs>,
+        coder: Arc<Coder>,
         every: Duration,
     ) -> Self {
         Self {
@@ -73,6 +75,7 @@ impl Scrubber {
             store,
             blob_repair,
             blobs,
+            coder,
             every,
         }
     }
@@ -156,6 +159,7 @@ impl Scrubber {
         if !file.has_end().await {
             self.blob_repair.check_end(body).await;
         }
+        self.coder.review(body).await;
     }
 
     /// Compares what the store has in memory with the disk. Answers whether it came to the end, which damage keeps it from.

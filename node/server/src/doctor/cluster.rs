@@ -50,9 +50,11 @@ fn partitions(status: &StatusResponse) -> Option<Finding> {
     let down = status.nodes.iter().filter(|node| !node.reachable && node.replica_of > 0);
     if counts.unavailable > 0 {
         let ids = Vec::from_iter(down.map(short_id)).join(" ");
-        let remedy = format!(
-            "start the nodes that are down. If their disks are gone for good, run `holdfast cluster lost {ids}`"
-        );
+        let start = match status.coding.as_str() {
+            "" => "start the nodes that are down",
+            _ => "start the nodes that are down: without their shards, large objects cannot be rebuilt",
+        };
+        let remedy = format!("{start}. If their disks are gone for good, run `holdfast cluster lost {ids}`");
         return Some(Finding::critical(
             "unavailable",
             format!("{} partitions have no quorum", counts.unavailable),
