@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use holdfast_core::client::Answer;
+use holdfast_core::error::Invalid;
+use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::NodeId;
 use holdfast_proto::v1;
 
@@ -70,10 +72,28 @@ pub struct NodeShare {
     pub will_hold: u32,
 }
 
+type WirePlan = (LayoutPlan, v1::ChangeLayoutResponse);
+
 impl Client {
     /// Has the layout follow `change`: partitions begin to move, and go on by themselves. Asking for the same again
     /// changes nothing. Errors: [`crate::Code::Invalid`] for what cannot be, before anything changes.
     pub async fn change_layout(&self, change: &LayoutChange) -> Result<LayoutPlan, Error> {
+        Ok(self.change_layout_and_coding(change, None).await?.0)
+    }
+
+    /// The same with `4+2`, `3+2`, `2+1` or `off`, for the CLI. Also returns the fields that [`LayoutPlan`] lacks.
+    #[doc(hidden)]
+    pub async fn change_layout_and_coding(
+        &self,
+        change: &LayoutChange,
+        coding: Option<&str>,
+    ) -> Result<WirePlan, Error> {
+        // An older node would ignore the field.
+        if coding.is_some() && self.cluster_status().await?.feature_level < FeatureLevel::MERGE.number() {
+            return Err(
+                Invalid::new("erasure coding needs cluster feature level 5: upgrade every node").into()
+            );
+        }
         let ids = |ids: &[NodeId]| ids.iter().map(ToString::to_string).collect();
         let request = v1::ChangeLayoutRequest {
             drain: ids(&change.drain),
@@ -84,6 +104,7 @@ impl Client {
             paused: change.paused,
             share_zones: change.share_zones,
             lost: ids(&change.lost),
+            coding: coding.unwrap_or_default().to_owned(),
             ..Default::default()
         };
         let send = move |attempt| send(attempt, request.clone());
@@ -101,10 +122,10 @@ impl Client {
     }
 }
 
-async fn send(mut attempt: Attempt, change: v1::ChangeLayoutRequest) -> Attempted<LayoutPlan> {
+async fn send(mut attempt: Attempt, change: v1::ChangeLayoutRequest) -> Attempted<WirePlan> {
     match attempt.node.cluster.change_layout(attempt.request(change)).await {
-        Ok(answer) => match from_wire(answer.into_inner()) {
-            Ok(plan) => wire::answered(Answer::Ok, plan),
+        Ok(answer) => match from_wire(answer.get_ref().clone()) {
+            Ok(plan) => wire::answered(Answer::Ok, (plan, answer.into_inner())),
             Err(error) => wire::senseless(Answer::Damaged, error.message()),
         },
         Err(status) => wire::failed(&status),

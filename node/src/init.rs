@@ -1,11 +1,15 @@
 //! `node init`: writes a secured configuration, and prints the next commands.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
 use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use holdfast_core::coding::{check_one_disk, parse_setting};
+use holdfast_core::ids::NodeId;
+use holdfast_core::placement::{Member, check_code};
 use node_cli::quoted;
 
 use node_env::real::create_dir_durably;
@@ -13,7 +17,7 @@ use node_env::real::create_dir_durably;
 use crate::authority::Authority;
 use crate::cluster_folder::{ClusterFolder, read};
 use crate::config::{is_dns_name, random_secret};
-use crate::invite::Cluster;
+use crate::invite::{Cluster, MEMBERS};
 use crate::secrets_file::{SECRETS, SecretsFile};
 
 pub(crate) const DISK_KEY: &str = "disk.key";
@@ -40,6 +44,12 @@ pub struct Init {
     /// The folders of each machine's disks, separated by commas [default: one folder beside the settings]
     #[arg(long, value_name = "FOLDERS", value_delimiter = ',', value_parser = data_dir)]
     data_dirs: Vec<String>,
+    /// Erasure-code objects over 1 MiB: 4+2, 3+2, 2+1 or off [default: off]
+    #[arg(long, value_name = "CODE")]
+    coding: Option<String>,
+    /// Allow coding 2+1, with which the loss of a second disk destroys data
+    #[arg(long)]
+    accept_one_disk: bool,
     /// Take the secrets, the admin key and any disk.key from this folder of `holdfast init`, to grow its node into a cluster
     #[arg(long, value_name = "FOLDER", conflicts_with = "encrypt")]
     secrets_from: Option<PathBuf>,
@@ -65,6 +75,7 @@ impl Init {
         let folder = std::path::absolute(&self.folder).map_err(|error| error.to_string())?;
         let path = |name: &str| folder.join(name).display().to_string();
         let setting = |name: &str, value: &str| format!("{name} = {}\n", toml::Value::from(value));
+        let coding = self.coding_settings()?;
         let mut files = self.secrets()?;
         let data = match &self.data_dirs[..] {
             [] => setting("data-dir", &path("data")),
@@ -76,6 +87,7 @@ impl Init {
         };
         let mut config = "# `holdfast serve --help` lists all settings.\n".to_owned()
             + &data
+            + &coding
             + &setting("secrets-file", &path(SECRETS));
         if files.iter().any(|(name, ..)| *name == DISK_KEY) {
             config += &setting("encryption-key-file", &path(DISK_KEY));
@@ -110,7 +122,7 @@ impl Init {
             );
         }
         if let Some(cluster) = cluster {
-            return cluster.create(&self.data_dirs);
+            return cluster.create(&self.data_dirs, &coding);
         }
         if self.host.len() > 1 {
             eprintln!(
@@ -131,6 +143,24 @@ impl Init {
             quoted(&path("admin.key"))
         );
         Ok(())
+    }
+
+    /// The lines of a settings file for `--coding`. Errors unless the disks and machines can hold that code.
+    fn coding_settings(&self) -> Result<String, String> {
+        let code =
+            parse_setting(self.coding.as_deref().unwrap_or("off")).map_err(|invalid| invalid.to_string())?;
+        check_one_disk(code, self.accept_one_disk).map_err(|invalid| invalid.to_string())?;
+        let Some(code) = code else { return Ok(String::new()) };
+        let hosts = BTreeSet::from_iter(&self.host).len();
+        let disks = self.data_dirs.len().max(1);
+        // Each disk of a standalone machine is a zone.
+        let (zones, nodes) = if hosts < MEMBERS { (disks, disks) } else { (hosts, hosts * disks) };
+        let member = |node: usize| {
+            (NodeId(node as u128), Member { zone: (node % zones).to_string(), capacity: 1, leaving: None })
+        };
+        check_code(&(0..nodes).map(member).collect(), code).map_err(|error| error.to_string())?;
+        let consent = if self.accept_one_disk { "accept-one-disk = true\n" } else { "" };
+        Ok(format!("coding = \"{code}\"\n{consent}"))
     }
 
     fn secrets(&self) -> Result<Vec<(&'static str, u32, String)>, String> {

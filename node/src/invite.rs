@@ -12,7 +12,7 @@ use crate::config::random_secret;
 use crate::init::{DISK_KEY, data_dir, host, write_new};
 use crate::secrets_file::SECRETS;
 
-const MEMBERS: usize = 3;
+pub(crate) const MEMBERS: usize = 3;
 /// In the private folder: the `--data-dirs` of `holdfast init`, one a line.
 const DATA_DIRS: &str = "data-dirs";
 
@@ -62,7 +62,7 @@ impl Invite {
             (false, false) => {
                 let data_dirs =
                     if self.data_dirs.is_empty() { &usual_data_dirs(&folder)? } else { &self.data_dirs };
-                write_machine(&folder, host, data_dirs)?;
+                write_machine(&folder, host, data_dirs, "")?;
                 println!(
                     "Wrote {shown}. Copy it to that machine, and run there:\n  {} serve --config {host}/node.toml",
                     program_name()
@@ -104,15 +104,15 @@ impl Cluster {
         }
     }
 
-    /// Once the folder has its secrets.
-    pub(crate) fn create(&self, data_dirs: &[String]) -> Result<(), String> {
+    /// Once the folder has its secrets. `coding`: the settings of the first layout's code.
+    pub(crate) fn create(&self, data_dirs: &[String], coding: &str) -> Result<(), String> {
         let hosts = &self.hosts;
         self.folder.set_authority(&self.authority)?;
         self.folder.set_members(&hosts[..MEMBERS])?;
         if !data_dirs.is_empty() {
             self.folder.write(&format!("{PRIVATE}/{DATA_DIRS}"), &(data_dirs.join("\n") + "\n"))?;
         }
-        hosts.iter().try_for_each(|host| write_machine(&self.folder, host, data_dirs))?;
+        hosts.iter().try_for_each(|host| write_machine(&self.folder, host, data_dirs, coding))?;
         let program = program_name();
         let path = |name| quoted(&self.folder.path.join(name).to_string_lossy());
         println!(
@@ -134,9 +134,17 @@ impl Cluster {
     }
 }
 
-fn write_machine(folder: &ClusterFolder, host: &str, data_dirs: &[String]) -> Result<(), String> {
+fn write_machine(
+    folder: &ClusterFolder,
+    host: &str,
+    data_dirs: &[String],
+    coding: &str,
+) -> Result<(), String> {
     let mut files = shared_files(folder)?;
     let mut settings = settings(host, &folder.members()?, data_dirs);
+    if !coding.is_empty() {
+        settings += &format!("\n{coding}");
+    }
     if files.iter().any(|(name, ..)| *name == DISK_KEY) {
         settings += &format!("\nencryption-key-file = \"{DISK_KEY}\"\n");
     } else if let Some(setting) = encryption_setting(folder)? {

@@ -243,6 +243,7 @@ fn status_text(status: &ClusterStatus, wire: &v1::StatusResponse) -> String {
     let level = format!("feature level {}", status.feature_level);
     for line in [level]
         .into_iter()
+        .chain(crate::coding::status_text(wire))
         .chain(health_lines(health))
         .chain(certificates_text(wire))
         .chain(
@@ -463,5 +464,6 @@ fn status_json(status: &ClusterStatus, wire: &v1::StatusResponse) -> Value {
         "moved": status.moved,
         "moves_left_ms": status.moves_left_ms,
         "replication": status.replication,
+        "coding": crate::coding::status_json(wire),
     })
 }

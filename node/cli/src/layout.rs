@@ -7,13 +7,15 @@ use std::time::Duration;
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, Table, presets};
 use holdfast::{Client, LayoutChange, LayoutPlan, NodeId};
+use holdfast_core::coding::{check_one_disk, parse_setting};
+use holdfast_proto::v1;
 use indicatif::BinaryBytes;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::Connection;
 use super::failure::Failure;
 use super::output::{duration_text, print, print_json};
+use super::{Connection, coding};
 
 /// The registry tells of a new layout within this time, or is not waited for.
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(2);
@@ -27,6 +29,12 @@ pub struct Apply {
     /// The new replication factor
     #[arg(long, value_name = "REPLICAS", value_parser = clap::value_parser!(u8).range(1..))]
     replication: Option<u8>,
+    /// Convert objects over 1 MiB to this erasure code: 4+2, 3+2, 2+1 or off
+    #[arg(long, value_name = "CODE")]
+    coding: Option<String>,
+    /// Allow coding 2+1, with which the loss of a second disk destroys data
+    #[arg(long, requires = "coding")]
+    accept_one_disk: bool,
     /// Apply only if the layout still has this version
     #[arg(long, value_name = "VERSION")]
     layout: Option<u64>,
@@ -96,7 +104,7 @@ pub struct Pause {
 impl Pause {
     pub(super) async fn run(&self, paused: bool) -> Result<(), Failure> {
         let change = LayoutChange { paused: Some(paused), ..LayoutChange::default() };
-        let plan = changed(&self.connection.client()?, &change).await?;
+        let (plan, _) = changed(&self.connection.client()?, &change, None).await?;
         if self.json {
             return print_json(&plan_json(&plan));
         }
@@ -116,7 +124,11 @@ impl Apply {
         let Self { replication, layout: layout_version, share_zones, .. } = *self;
         let change =
             LayoutChange { replication, layout_version, share_zones, dry_run, ..LayoutChange::default() };
-        show(&self.connection.client()?, &change, self.json).await
+        if let Some(coding) = &self.coding {
+            let checked = parse_setting(coding).and_then(|code| check_one_disk(code, self.accept_one_disk));
+            checked.map_err(holdfast::Error::from)?;
+        }
+        show(&self.connection.client()?, &change, self.coding.as_deref(), self.json).await
     }
 }
 
@@ -128,7 +140,7 @@ impl Drain {
         let Self { dry_run, layout: layout_version, share_zones, .. } = *self;
         let change =
             LayoutChange { drain, undrain, layout_version, share_zones, dry_run, ..LayoutChange::default() };
-        show(&client, &change, self.json).await
+        show(&client, &change, None, self.json).await
     }
 }
 
@@ -143,11 +155,13 @@ impl Lost {
             names: details.flat_map(|it| it.corrupt_names.iter().cloned()).collect(),
         };
         let change = LayoutChange { lost, dry_run: !self.accept_loss, ..LayoutChange::default() };
-        let plan = changed(&client, &change).await?;
+        let (plan, wire) = changed(&client, &change, None).await?;
         if !self.json {
-            return print(self.text(&plan, &corrupt).as_bytes());
+            return print((coding::loss_text(&wire) + &self.text(&plan, &corrupt)).as_bytes());
         }
         let mut json = plan_json(&plan);
+        json["undecodable"] = wire.undecodable.into();
+        json["undecodable_bytes"] = wire.undecodable_bytes.into();
         json["corrupt_objects"] = json!(corrupt.names);
         json["corrupt_objects_truncated"] = corrupt.is_truncated.into();
         print_json(&json)
@@ -203,8 +217,12 @@ async fn named(client: &Client, names: &[String]) -> Result<Vec<NodeId>, Failure
 }
 
 /// Once a node says that the change is in force, if the registry soon tells of it: who looks next shall find it.
-async fn changed(client: &Client, change: &LayoutChange) -> Result<LayoutPlan, Failure> {
-    let plan = client.change_layout(change).await?;
+async fn changed(
+    client: &Client,
+    change: &LayoutChange,
+    coding: Option<&str>,
+) -> Result<(LayoutPlan, v1::ChangeLayoutResponse), Failure> {
+    let (plan, wire) = client.change_layout_and_coding(change, coding).await?;
     let is_in_force = async || {
         client.cluster_status().await.is_ok_and(|status| status.layout_version >= plan.layout_version)
     };
@@ -212,15 +230,26 @@ async fn changed(client: &Client, change: &LayoutChange) -> Result<LayoutPlan, F
     while !change.dry_run && begun.elapsed() < IN_FORCE_WITHIN && !is_in_force().await {
         sleep(LOOK_EVERY).await;
     }
-    Ok(plan)
+    Ok((plan, wire))
 }
 
-async fn show(client: &Client, change: &LayoutChange, json: bool) -> Result<(), Failure> {
-    let plan = changed(client, change).await?;
-    if json { print_json(&plan_json(&plan)) } else { print(plan_text(&plan, change).as_bytes()) }
+async fn show(client: &Client, change: &LayoutChange, code: Option<&str>, json: bool) -> Result<(), Failure> {
+    let (plan, wire) = changed(client, change, code).await?;
+    if !json {
+        return print(plan_text(&plan, change, code.zip(wire.coding.as_ref())).as_bytes());
+    }
+    let mut json = plan_json(&plan);
+    if let Some(conversion) = &wire.coding {
+        json["coding"] = coding::plan_json(conversion);
+    }
+    print_json(&json)
 }
 
-fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
+fn plan_text(
+    plan: &LayoutPlan,
+    change: &LayoutChange,
+    conversion: Option<(&str, &v1::CodingPlan)>,
+) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header(["NODE", "PARTITIONS NOW", "AFTER"]);
@@ -241,11 +270,14 @@ fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
             plan.copies
         ),
     };
-    text += &cost_text(plan);
+    // A conversion copies other amounts than its moves show.
+    text += &conversion.map_or_else(|| cost_text(plan), |(_, conversion)| coding::plan_text(conversion));
     for line in table.lines() {
         writeln!(text, "{}", line.trim_end()).expect("writing to a String cannot fail");
     }
-    if change.dry_run && plan.moving > 0 {
+    if change.dry_run
+        && (plan.moving > 0 || conversion.is_some_and(|(_, conversion)| conversion.unconverted > 0))
+    {
         let ids = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
         let command = match (&change.drain[..], &change.undrain[..], change.replication) {
             ([], [], None) => "apply".to_owned(),
@@ -255,7 +287,12 @@ fn plan_text(plan: &LayoutPlan, change: &LayoutChange) -> String {
         };
         let program = crate::program_name();
         let zones = if change.share_zones { " --share-zones" } else { "" };
-        writeln!(text, "to apply: {program} cluster {command}{zones} --layout {version}")
+        let code = match conversion {
+            Some((code @ "2+1", _)) => format!(" --coding {code} --accept-one-disk"),
+            Some((code, _)) => format!(" --coding {code}"),
+            None => String::new(),
+        };
+        writeln!(text, "to apply: {program} cluster {command}{code}{zones} --layout {version}")
             .expect("writing to a String cannot fail");
     }
     text

@@ -19,6 +19,7 @@ mod backup_progress;
 mod bucket;
 mod check;
 mod cluster;
+mod coding;
 mod cp;
 mod data_key;
 mod du;

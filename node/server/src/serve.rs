@@ -235,6 +235,7 @@ async fn serve_once(
     let (tracer, mut exporter) = settings.telemetry.otlp.as_ref().map(export).unzip();
     let options = EngineOptions {
         waits_for_zones: settings.machine.waits_for_zones,
+        code: settings.machine.code,
         repair: settings.repair,
         changes: host.front_end.changes.clone(),
     };

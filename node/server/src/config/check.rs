@@ -184,7 +184,8 @@ impl Settings {
         let images = super::images::check(&input, machine.memory)?;
         let disks = machine.disks.len().max(1) as u8;
         let alone = registry == RegistrySettings::Alone;
-        let replication = input.replication.unwrap_or(if alone { disks.min(3) } else { 3 });
+        let shards = machine.code.map(|code| code.replication());
+        let replication = shards.or(input.replication).unwrap_or(if alone { disks.min(3) } else { 3 });
         if alone && replication > disks {
             return Err(wrong(
                 "a standalone node keeps one replica per disk: give --etcd or --registry-dir for --replication",
@@ -193,9 +194,13 @@ impl Settings {
         if !(1..=REPLICATION_MAX).contains(&replication) {
             return Err(wrong(format!("replication is {replication}: it must be 1 to {REPLICATION_MAX}")));
         }
-        let bootstrap_nodes = input
-            .bootstrap_nodes
-            .unwrap_or(u16::from(disks) * u16::from(if alone { 1 } else { replication }));
+        let machines = match machine.code {
+            _ if alone => 1,
+            // No machine may have more shards than the code can lose.
+            Some(code) => replication.div_ceil(disks.min(code.parity_shards() as u8)),
+            None => replication,
+        };
+        let bootstrap_nodes = input.bootstrap_nodes.unwrap_or(u16::from(disks) * u16::from(machines));
         if bootstrap_nodes < u16::from(replication) {
             return Err(wrong(format!(
                 "bootstrap-nodes is {bootstrap_nodes}: {replication} replicas need at least \

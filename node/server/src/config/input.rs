@@ -144,6 +144,14 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_REPLICATION", value_name = "REPLICAS")]
     pub replication: Option<u8>,
 
+    /// Erasure code of the first layout, for objects over 1 MiB: 4+2, 3+2, 2+1 or off [default: off]
+    #[arg(long, env = "HOLDFAST_CODING", value_name = "CODE")]
+    pub coding: Option<String>,
+
+    /// Allow coding 2+1, with which the loss of a second disk destroys data [default: false]
+    #[arg(long, env = "HOLDFAST_ACCEPT_ONE_DISK", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
+    pub accept_one_disk: Option<bool>,
+
     /// Number of registered nodes needed to create the first layout [default: --replication]
     #[arg(long, env = "HOLDFAST_BOOTSTRAP_NODES", value_name = "NODES")]
     pub bootstrap_nodes: Option<u16>,
@@ -471,6 +479,8 @@ impl SettingsInput {
             etcd_password: self.etcd_password.or(other.etcd_password),
             registry_dir: self.registry_dir.or(other.registry_dir),
             replication: self.replication.or(other.replication),
+            coding: self.coding.or(other.coding),
+            accept_one_disk: self.accept_one_disk.or(other.accept_one_disk),
             bootstrap_nodes: self.bootstrap_nodes.or(other.bootstrap_nodes),
             lease_ttl_s: self.lease_ttl_s.or(other.lease_ttl_s),
             no_fsync: self.no_fsync.or(other.no_fsync),

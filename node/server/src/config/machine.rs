@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use holdfast_core::coding::{Code, check_one_disk, parse_setting};
 use holdfast_core::memory::Memory;
+use holdfast_core::placement::PlanError;
 
 use super::check::{ConfigError, check_one_folder, wrong};
 use super::{Secret, SettingsInput};
@@ -31,6 +33,8 @@ pub struct MachineSettings {
     pub is_from_folder: bool,
     /// Whether the first layout waits for a zone for each replica: a count of nodes says little where machines have several.
     pub waits_for_zones: bool,
+    /// The first layout's erasure code.
+    pub code: Option<Code>,
     /// A second address of the client port.
     pub console_listen: Option<String>,
     /// For the log, which begins after the settings are checked.
@@ -93,6 +97,7 @@ impl MachineSettings {
             allows_shared_device: input.allow_shared_device.unwrap_or(false),
             state_dir: has_state.then(|| input.state_dir.clone().unwrap_or_else(|| "holdfast-state".into())),
             index_dir: index_dir(input)?,
+            code: code(input)?,
             console_listen: None,
             warnings: Vec::new(),
             runs_etcd,
@@ -107,6 +112,25 @@ impl MachineSettings {
             is_from_folder: input.machine_folder.unwrap_or(false),
         })
     }
+}
+
+fn code(input: &SettingsInput) -> Result<Option<Code>, ConfigError> {
+    let code = parse_setting(input.coding.as_deref().unwrap_or("off"))
+        .map_err(|invalid| wrong(invalid.to_string()))?;
+    check_one_disk(code, input.accept_one_disk == Some(true))
+        .map_err(|invalid| wrong(invalid.to_string()))?;
+    let Some(code) = code else { return Ok(None) };
+    if let Some(replication) = input.replication.filter(|replication| *replication != code.replication()) {
+        return Err(wrong(format!(
+            "replication is {replication}, but coding {code} has one replica for each of its {} shards: leave replication out",
+            code.shards()
+        )));
+    }
+    let have = input.data_dirs.as_ref().map_or(1, Vec::len);
+    if input.etcd.is_none() && input.registry_dir.is_none() && have < code.shards() {
+        return Err(wrong(PlanError::TooFewForCode { code, have }.to_string()));
+    }
+    Ok(Some(code))
 }
 
 fn index_dir(input: &SettingsInput) -> Result<Option<String>, ConfigError> {
