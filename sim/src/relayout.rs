@@ -5,6 +5,7 @@
 //! to whichever nodes, or is given up. Each has a higher config, so that requests, promises and proposals of the old
 //! one are overtaken on their way. The nodes end moves, and bring everything to where it should be.
 
+use holdfast_core::coding::Code;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::{self, Layout, Leaving};
 
@@ -13,17 +14,31 @@ use crate::random::Random;
 /// Of the other partitions, one in so many changes.
 const OTHERS_ONE_IN: u64 = 16;
 
-/// A layout to follow `layout`. `copies_min`: fewer may not be wanted. `is_there`: whether a node runs.
+/// What an operator may ask for.
+#[derive(Clone, Copy, Debug)]
+pub struct Redundancy {
+    /// Fewer copies may not be wanted.
+    pub copies_min: u8,
+    /// If there is one, the operator turns it off and on again.
+    pub code: Option<Code>,
+}
+
+/// A layout to follow `layout`. `is_there`: whether a node runs.
 pub fn any_layout(
     layout: &Layout,
     hot: &[Partition],
-    copies_min: u8,
+    Redundancy { copies_min, code }: Redundancy,
     is_there: impl Fn(NodeId) -> bool,
     random: &mut Random,
 ) -> Layout {
     let nodes: Vec<NodeId> = layout.nodes.keys().copied().collect();
     let (mut members, mut replication) = (layout.nodes.clone(), layout.replication);
+    let mut wanted = layout.code;
     match random.below(8) {
+        2 | 7 if code.is_some() => {
+            wanted = code.xor(layout.code);
+            replication = wanted.map_or(3, Code::replication);
+        }
         0 | 1 => {
             let id = random.pick(&nodes);
             let member = members.get_mut(&id).expect("it is one of them");
@@ -42,8 +57,9 @@ pub fn any_layout(
         3 => return Layout { version: layout.version + 1, paused: !layout.paused, ..layout.clone() },
         _ => return next_layout(layout, hot, random),
     }
-    match placement::next_layout(layout, &members, replication, is_there) {
-        Ok(next) if next != *layout => next,
+    match placement::next_layout(&Layout { code: wanted, ..layout.clone() }, &members, replication, is_there)
+    {
+        Ok(next) if next != *layout => Layout { version: layout.version + 1, ..next },
         _ => next_layout(layout, hot, random),
     }
 }

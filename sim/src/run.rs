@@ -137,6 +137,8 @@ struct Run<'p> {
     recovery: Duration,
     rare: Vec<(String, u64)>,
     times: RunTimes,
+    /// The first finding of the oracle `decodable` while faults struck.
+    undecodable: Option<String>,
 }
 
 impl<'p> Run<'p> {
@@ -157,6 +159,7 @@ impl<'p> Run<'p> {
             jobs: Vec::new(),
             recovery: Duration::ZERO,
             rare: Vec::new(),
+            undecodable: None,
             times: RunTimes { safety: Duration::MAX, liveness: Duration::MAX },
         }
     }
@@ -515,7 +518,9 @@ impl<'p> Run<'p> {
 
     /// What follows on a violation may take long, and tells nothing.
     fn is_lawful(&self) -> Result<(), Failure> {
-        self.oracles().map_or(Ok(()), Err)
+        self.oracles().map_or(Ok(()), Err)?;
+        let undecodable = self.undecodable.clone().or_else(|| self.world.undecodable_body());
+        undecodable.map_or(Ok(()), |why| Err(Failure::of_oracle("decodable", why)))
     }
 
     fn oracles(&self) -> Option<Failure> {

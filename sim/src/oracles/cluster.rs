@@ -32,6 +32,7 @@ pub(super) fn layout(version: u64, config: u64, replicas: &[NodeId], next: Optio
     let member = || Member { zone: String::new(), capacity: 1, leaving: None };
     let place = PartitionLayout {
         config: ConfigVersion(config),
+        coding: Default::default(),
         replicas: replicas.to_vec(),
         next: next.map(<[_]>::to_vec),
     };
@@ -39,6 +40,7 @@ pub(super) fn layout(version: u64, config: u64, replicas: &[NodeId], next: Optio
         cluster: 5,
         version,
         replication: 3,
+        code: None,
         paused: false,
         queued: BTreeMap::new(),
         nodes: NODES.iter().map(|node| (*node, member())).collect(),

@@ -184,6 +184,16 @@ impl Key {
         LargeBody::of(name, self.proposals.get(&ballot)?.record.object()?)
     }
 
+    pub(super) fn record_at(&self, ballot: Ballot) -> Option<&Record> {
+        Some(&self.proposals.get(&ballot)?.record)
+    }
+
+    pub(super) fn has_had_large_body(&self) -> bool {
+        self.proposals
+            .values()
+            .any(|proposal| proposal.record.object().is_some_and(|object| object.upload.is_some()))
+    }
+
     /// Whether `by` hold the ballot and are a majority; where nobody was counted, whether any majority does.
     pub(super) fn check_holders(
         &self,

@@ -24,6 +24,7 @@
 //! They know nothing of the product's own rules for majorities, promises and histories: a mistake there is not repeated
 //! here. They keep every proposal of a run, which is right for runs of minutes.
 
+mod bodies;
 #[cfg(test)]
 mod cluster;
 mod health;

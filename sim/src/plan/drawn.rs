@@ -39,6 +39,7 @@ impl Plan {
             fsync: true,
             secured: random.fork("secured").one_in(6),
             machines: None,
+            coding: None,
             encrypted: Some(random.fork("encrypted").index(3)),
             enforced: false,
             hooks: false,

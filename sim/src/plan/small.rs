@@ -77,7 +77,9 @@ impl Plan {
         let (family, mixed, mut random) =
             (Family::of(seed), Self::random(seed, mode), Random::new(seed, "small"));
         if family == Family::Mixed {
-            return Self { monitored: random.one_in(2), ..mixed };
+            let mut plan = Self { monitored: random.one_in(2), ..mixed };
+            plan.draw_coding(family);
+            return plan;
         }
         let mut plan = Self {
             nodes: random.pick(&[3, 3, 3, 4]),
@@ -112,6 +114,10 @@ impl Plan {
             ..mixed
         };
         add_workload(&mut plan, family, random.fork("workload"));
+        plan.draw_coding(family);
+        if plan.coding.is_some() {
+            add_coded_bodies(&mut plan, family, &mut random.fork("coded bodies"));
+        }
         add_faults(&mut plan, family, random.fork("faults"));
         plan.ops.sort_by_key(|op| op.at_ms);
         plan.faults.sort_by_key(|fault| fault.at_ms);
@@ -267,6 +273,20 @@ fn add_workload(plan: &mut Plan, family: Family, mut random: Random) {
                 random,
             );
         }
+    }
+}
+
+/// Only large objects are coded, so a coded plan gets a few where its family has none.
+fn add_coded_bodies(plan: &mut Plan, family: Family, random: &mut Random) {
+    let sizes = &[(1 << 20) + 1];
+    match family {
+        Family::Moves | Family::Register | Family::Purges => {
+            plan.upload_expiry_ms = plan.upload_expiry_ms.max(1_000);
+            plan.browsers = 0;
+            add_ops(plan, &[Verb::Put], if family == Family::Moves { 5 } else { 2 }, sizes, random);
+        }
+        Family::Versions => add_ops(plan, &[Verb::Undo], 4, sizes, random),
+        _ => {}
     }
 }
 

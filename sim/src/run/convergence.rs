@@ -110,6 +110,13 @@ impl Run<'_> {
             }
             self.world.run_for(Duration::from_secs(1));
         }
+        // A node that is beyond repair never answers a poll.
+        while let Some(why) = self.world.unshrunk_file().filter(|_| !self.world.has_lost_node()) {
+            if self.world.now() > limit {
+                return Err(Failure::of_oracle("shrunk", why));
+            }
+            self.world.run_for(Duration::from_secs(1));
+        }
         self.world.lacking_bytes().map_or(Ok(()), |why| Err(Failure::new("lacking bytes", why)))
     }
 

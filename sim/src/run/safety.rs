@@ -8,6 +8,9 @@ use crate::client::SimClient;
 use crate::faults::{Step, aimed};
 use crate::workload::{Program, keys};
 
+/// Reading every disk is too slow to do after each event. A missing shard stays missing for longer than this.
+const DECODABLE_EVERY: Duration = Duration::from_millis(250);
+
 impl Run<'_> {
     pub(super) fn safety(&mut self) {
         let (nodes, clients) = (self.plan.node_names(), self.plan.client_names());
@@ -30,15 +33,24 @@ impl Run<'_> {
             .flat_map(|fault| fault.fault.steps(ms(fault.at_ms), ms(fault.lasts_ms), &nodes, &clients))
             .collect();
         steps.make_contiguous().sort_by_key(|(at, _)| *at);
+        let look_every = if self.plan.coding.is_some() { DECODABLE_EVERY } else { end };
+        let mut next_look = look_every;
         loop {
             let now = self.world.now() - begin;
+            if now >= next_look {
+                self.undecodable = self.undecodable.take().or_else(|| self.world.undecodable_body());
+                next_look = now + look_every;
+            }
             for (at, step) in aimed::follow_up(&self.world, now) {
                 steps.insert(steps.partition_point(|(other, _)| *other <= at), (at, step));
             }
             match steps.pop_front_if(|(at, _)| *at <= now.min(end)) {
                 Some((_, step)) => self.take(step),
                 None if now >= end => break,
-                None => self.world.drive(begin + steps.front().map_or(end, |(at, _)| end.min(*at))),
+                None => {
+                    self.world
+                        .drive(begin + steps.front().map_or(end, |(at, _)| end.min(*at)).min(next_look));
+                }
             }
         }
         aimed::disarm();

@@ -14,7 +14,7 @@ use crate::disk::{Latency, SimDisk};
 use crate::host::HostId;
 use crate::net::{Fabric, Link, SimNet};
 use crate::registry;
-use crate::relayout::any_layout;
+use crate::relayout::{Redundancy, any_layout};
 
 /// What can be done to a node from within its own process, while the world is running it.
 pub(crate) struct Reflex {
@@ -278,7 +278,13 @@ impl World {
         }
         let mut random = self.random.fork(&format!("layout {}", layout.version));
         let is_there = |node| self.node_of(node).is_some_and(|name| self.is_running(&name));
-        let next = any_layout(&layout, &self.hot, self.copies_min, is_there, &mut random);
+        let next = any_layout(
+            &layout,
+            &self.hot,
+            Redundancy { copies_min: self.copies_min, code: self.code },
+            is_there,
+            &mut random,
+        );
         let text = node::registry::encode_layout(&next).expect("it follows one that the registry held");
         self.trace.line(format_args!(
             "the layout of version {} is written{}",
@@ -386,7 +392,9 @@ impl World {
             member.leaving = None;
         }
         let copies = u8::try_from(self.nodes.len().min(3)).expect("at most three");
-        let resumed = Layout { paused: false, ..Layout::clone(&layout) };
+        let copies = self.code.map_or(copies, |code| code.replication());
+        let resumed =
+            Layout { paused: false, code: self.code, replication: copies, ..Layout::clone(&layout) };
         let is_there = |node| self.node_of(node).is_some();
         let next = placement::next_layout(&resumed, &members, copies, is_there).unwrap_or(resumed);
         let is_same = *layout == Layout { version: layout.version, ..next.clone() };

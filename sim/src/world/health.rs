@@ -270,18 +270,21 @@ impl World {
     /// A large object that one of these nodes has a record of, but not the right bytes.
     pub(crate) fn lacking_bytes_on(&self, nodes: Vec<String>) -> Option<String> {
         nodes.into_iter().find_map(|node| {
-            let disk = self.disk(&node);
-            let is_there = |body: &LargeBody| {
-                let file = disk
-                    .durable_upload_path(&body.upload.to_string())
-                    .and_then(|path| durable(&disk, &path))
-                    .or_else(|| joined_bytes(&disk, body.upload));
-                let size = usize::try_from(body.size).expect("it is in memory");
-                file.and_then(|bytes| Some(*blake3::hash(bytes.get(..size)?).as_bytes())) == Some(body.hash)
-            };
+            let is_there =
+                |body: &LargeBody| self.has_full_copy(&node, body) || self.has_own_shard(&node, body);
             let lacks = self.oracles.large_bodies_of(&node)?.into_iter().find(|body| !is_there(body))?;
             Some(format!("{node} lacks the bytes of {}, which its record names", lacks.name))
         })
+    }
+
+    pub(super) fn has_full_copy(&self, node: &str, body: &LargeBody) -> bool {
+        let disk = self.disk(node);
+        let file = disk
+            .durable_upload_path(&body.upload.to_string())
+            .and_then(|path| durable(&disk, &path))
+            .or_else(|| joined_bytes(&disk, body.upload));
+        let size = usize::try_from(body.size).expect("it is in memory");
+        file.and_then(|bytes| Some(*blake3::hash(bytes.get(..size)?).as_bytes())) == Some(body.hash)
     }
 
     /// The first of these keys whose record a node's disk would not give, if the node were started now.
@@ -338,7 +341,12 @@ impl World {
             let named: BTreeSet<_> = bodies.iter().map(|body| body.upload.to_string()).collect();
             let mut files = self.disk(&node).files().into_iter();
             let is_needless = |file: &String| {
-                let upload = file.trim_end_matches(".joined").rsplit(['/', '.']).next().unwrap_or_default();
+                let upload = file
+                    .trim_end_matches(".joined")
+                    .trim_end_matches("-shard")
+                    .rsplit(['/', '.'])
+                    .next()
+                    .unwrap_or_default();
                 crate::disk::FileKind::Uploads.has(file) && !named.contains(upload)
             };
             let needless = files.find(is_needless)?;

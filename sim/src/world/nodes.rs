@@ -31,6 +31,8 @@ impl World {
             .map_or_else(|| zone_of(&name), |zones| format!("zone-{}", self.nodes.len() % zones));
         let mut settings = settings(options.nodes, &zone, options.lease_ttl);
         cluster.clone_into(&mut settings.cluster);
+        settings.machine.code = options.code;
+        settings.replication = options.code.map_or(settings.replication, |code| code.replication());
         settings.fsync = options.fsync;
         settings.checkpoint_log = options.checkpoint_log;
         settings.reserve = Some(options.reserve);
