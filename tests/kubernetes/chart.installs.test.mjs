@@ -25,6 +25,7 @@ test("the chart lints, and refuses wrong values", async (t) => {
   writeFileSync(operator.path("values"), "settings: { copy-rate: 50000000, s3-presigned-v2: false }");
   assert.match(await operator.run(`helm template ${chart} -f values`), /COPY_RATE, value: "50000000".*V2, value: "false"/s);
   assert.match(await operator.run(`helm template ${chart},replicas=6,spread=zones --kube-version 1.35.0`), /HOLDFAST_ZONE/);
+  assert.match(await operator.run(`helm template ${chart},replicas=6,settings.coding=4+2`), /HOLDFAST_CODING, value: "4\+2"/);
   await operator.run(`for limit in 4G 537M 1.5Gi 1Ti 524288Ki 4e9 4000000000; do helm template ${chart},resources.limits.memory=$limit; done`);
   assert.doesNotMatch(await operator.run(`helm template ${chart} --set=securityContext.{runAsUser,runAsGroup,fsGroup}=null`), /":7070/);
   for (const [values, reason] of Object.entries({
@@ -34,6 +35,9 @@ test("the chart lints, and refuses wrong values", async (t) => {
     "settings.data-dir=/a": /data-dir/,
     "buckets={Photos}": /buckets.*pattern/,
     "replicas=2": /1, or 3 or more/,
+    "replicas=5,settings.coding=4+2": /6 or more replicas/,
+    "replicas=6,settings.coding=5+1": /must be 4\+2/,
+    "replicas=3,settings.coding=2+1": /accept-one-disk/,
     "replicas=3,resources.limits.memory=0.5Gi": /768Mi/,
     "resources.limits.memory=536M": /512Mi/,
     "resources.limits.memory=4GB": /memory.*pattern/,

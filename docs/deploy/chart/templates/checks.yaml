@@ -6,6 +6,8 @@
 {{- $podsBefore := lookup "apps/v1" "StatefulSet" $namespace $name | dig "spec" "replicas" 0 | int }}
 {{- $memoryMib := include "holdfast.mebibytes" .resources.limits.memory | int }}
 {{- $user := dig "runAsUser" .securityContext.runAsUser .containerSecurityContext | toString }}
+{{- $coding := get (.settings | default dict) "coding" | toString | default "off" }}
+{{- $shards := get (dict "4+2" 6 "3+2" 5 "2+1" 3 "off" 1) $coding | int }}
 {{- range .extraEnv }}
 {{- $isSecretSetting := and (eq .name "HOLDFAST_OTLP_HEADERS") (not (get $.Values.settings "otlp-headers")) }}
 {{- if and (regexMatch "^(POD$|HOLDFAST_)" .name) (not $isSecretSetting) }}{{ fail (print "extraEnv cannot set " .name ": use settings") }}{{ end }}
@@ -18,6 +20,12 @@
     (not (regexMatch "^[^.]{1,44}$" $name))
   "replicas must be 1, or 3 or more: a quorum of two pods needs both"
     (eq $pods 2)
+  "settings.coding must be 4+2, 3+2, 2+1 or, in quotes, off"
+    (eq $shards 0)
+  (printf "settings.coding=%s needs %d or more replicas: one pod for each shard" $coding $shards)
+    (lt $pods $shards)
+  "settings.coding=2+1 needs settings.accept-one-disk=true: the loss of a second volume destroys data"
+    (and (eq $coding "2+1") (ne (get (.settings | default dict) "accept-one-disk" | toString) "true"))
   "a cluster cannot become one pod: set replicas to its size, or restore a backup into a new release"
     (and (eq $pods 1) (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-1" $name)))
   "lower replicas by one at a time, after draining the last pod"
