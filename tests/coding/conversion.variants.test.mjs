@@ -1,0 +1,39 @@
+// A running cluster turns coding on, changes its code and turns it off, while it takes writes and its nodes are killed.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Scope } from "../harness/scope.mjs";
+import { startServers } from "../harness/server.mjs";
+import { codingFlags, destroy, shardsOf, untilFiles, untilHealthy, Written } from "./cluster.mjs";
+
+test("a cluster converts in both directions over kills", async (t) => {
+  const servers = await startServers(Scope.of(t), 6);
+  const [server] = servers;
+  const written = new Written();
+  await written.add(server, "replicated", 20);
+  const plan = await server.json("cluster", "plan", "--coding=4+2");
+  assert(Math.abs(plan.coding.bytes_before / written.bytes - 3) < 0.1, JSON.stringify(plan.coding));
+  assert(Math.abs(plan.coding.bytes_after / written.bytes - 1.5) < 0.1, JSON.stringify(plan.coding));
+  assert.deepEqual([plan.coding.before.serves_without_disks, plan.coding.after.serves_without_disks], [1, 2]);
+  assert.equal((await server.cli.status()).coding.code, null);
+
+  for (const code of ["4+2", "3+2", "off"]) {
+    await server.cli.run("cluster", "apply", ...codingFlags(code));
+    for (const [round, victim] of servers.slice(1, 4).entries()) {
+      await sleep(700 * round);
+      await victim.stop("SIGKILL");
+      await written.add(server, `${code}-${round}`, 2);
+      await victim.start();
+    }
+    await written.assertReadable(server, `while converting to ${code}`);
+    await untilHealthy(servers);
+    assert.equal((await server.cli.status()).coding.unconverted, 0);
+    const objects = written.bodies.size;
+    await untilFiles(servers, code === "off" ? { copies: 3 * objects } : { shards: shardsOf(code) * objects });
+    await written.assertReadable(servers[5], `with ${code}`);
+  }
+  await destroy(servers[5]);
+  await written.assertReadable(server, "without a disk");
+});
