@@ -70,4 +70,6 @@ export async function destroy(server) {
   rmSync(server.folder, { recursive: true });
 }
 
-export const untilHealthy = (servers) => servers[0].cli.run("cluster", "wait", `--nodes=${servers.length}`, "--timeout=4m");
+export function untilHealthy(servers, ...flags) {
+  return servers[0].cli.run("cluster", "wait", `--nodes=${servers.length}`, "--timeout=4m", ...flags);
+}

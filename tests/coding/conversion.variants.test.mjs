@@ -28,7 +28,7 @@ test("a cluster converts in both directions over kills", async (t) => {
       await victim.start();
     }
     await written.assertReadable(server, `while converting to ${code}`);
-    await untilHealthy(servers);
+    await untilHealthy(servers, "--rebalanced");
     assert.equal((await server.cli.status()).coding.unconverted, 0);
     const objects = written.bodies.size;
     await untilFiles(servers, code === "off" ? { copies: 3 * objects } : { shards: shardsOf(code) * objects });

@@ -131,9 +131,14 @@ impl Layout {
         self.code.is_some() || self.partitions.iter().any(|place| place.coding != Coding::Off)
     }
 
-    /// The number of partitions that do not have the wanted coding yet.
+    /// Whether a partition does not have the wanted coding yet.
+    pub fn is_to_convert(&self, partition: Partition) -> bool {
+        !self.partition(partition).has_code(self.code)
+    }
+
+    /// The number of such partitions.
     pub fn unconverted(&self) -> usize {
-        self.partitions.iter().filter(|place| !place.has_code(self.code)).count()
+        Partition::all().filter(|partition| self.is_to_convert(*partition)).count()
     }
 
     /// This layout, which is to follow `last`, with the next steps of its conversion. Moves that would begin to convert more than

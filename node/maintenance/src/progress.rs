@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use holdfast_core::ids::Partition;
 use holdfast_core::placement::Layout;
 use tokio::time::Instant;
 
@@ -18,7 +19,8 @@ pub(crate) struct Progress {
 impl Progress {
     /// Another layout is in force.
     pub(crate) fn on_layout(&mut self, layout: &Layout, now: Instant) {
-        let moving = u32::try_from(layout.moves()).unwrap_or(u32::MAX);
+        let is_moving = |partition| layout.is_to_move(partition) || layout.is_to_convert(partition);
+        let moving: u32 = Partition::all().map(|partition| u32::from(is_moving(partition))).sum();
         if moving == 0 || layout.paused {
             *self = Self::default();
             return;

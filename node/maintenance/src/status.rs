@@ -186,7 +186,8 @@ impl Status {
         let complete = self.anti_entropy.complete_on();
         for partition in Partition::all() {
             let (quorum, place) = (view.quorum(partition), view.layout.partition(partition));
-            counts.moving += u32::from(view.layout.is_to_move(partition));
+            counts.moving +=
+                u32::from(view.layout.is_to_move(partition) || view.layout.is_to_convert(partition));
             let is_complete = |node| complete.get(node).is_some_and(|complete| complete.contains(partition));
             let mut whole = place.replicas.len() >= usize::from(view.layout.replication)
                 && place.replicas.iter().all(is_complete);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast::ClusterStatus;
+use holdfast_core::coding::Coding;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
@@ -116,7 +117,10 @@ impl Report<'_> {
                 place.replicas.len() >= self.layout.replication.into() && !lacking.contains(&partition);
             whole_max += u32::from(is_complete && groups().all(|group| votes(group) == group.len()));
             unavailable += u32::from(groups().any(|group| 2 * votes(group) <= group.len()));
-            moving += u32::from(place.next.is_some() || self.layout.queued.contains_key(&partition));
+            let is_converting = place.coding == Coding::Converting || place.coding.code() != self.layout.code;
+            moving += u32::from(
+                place.next.is_some() || self.layout.queued.contains_key(&partition) || is_converting,
+            );
         }
         let counts = self.status.partitions;
         let is_true = counts.whole <= whole_max
