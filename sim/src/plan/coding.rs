@@ -14,8 +14,7 @@ impl Plan {
     /// Codes about a third of all plans, before their faults are drawn. Those with large objects get the wider codes too.
     pub(super) fn draw_coding(&mut self, family: Family) {
         let mut random = Random::new(self.seed, "coding");
-        let is_possible =
-            !matches!(family, Family::Store | Family::TwoSites | Family::Upkeep | Family::Procedures);
+        let is_possible = !matches!(family, Family::Store | Family::TwoSites);
         if !is_possible || random.below(5) >= 2 || !self.suits_coding() {
             return;
         }
@@ -40,6 +39,9 @@ impl Plan {
                 "coding {code} needs {} nodes, no released folders, and no last act that edits full copies",
                 code.shards()
             )));
+        }
+        if self.machines.is_some() && code.shards() != 3 {
+            return Err(PlanError("a plan of upkeep takes only the coding 2+1".to_owned()));
         }
         Ok(())
     }

@@ -131,7 +131,11 @@ impl Upkeep<'_> {
                 format!("after the yes, only {holders:?} hold {key}")
             })?;
         }
-        Ok(())
+        self.check_decodable()
+    }
+
+    pub(super) fn check_decodable(&self) -> Checked {
+        self.world.undecodable_body().map_or(Ok(()), |found| Err(Failure::of_oracle("decodable", found)))
     }
 
     pub(super) fn ids_of(&self, nodes: &[String]) -> Vec<String> {

@@ -30,6 +30,16 @@ const PATTERNS: [[Option<usize>; 3]; 5] = [
     [Some(1), Some(1), Some(0)],
     [Some(1), Some(1), Some(1)],
 ];
+/// The same offsets in a shard of 2+1.
+const SHARD_OFFSETS: [usize; 2] = [250_000, (512 << 10) + (16 << 10)];
+/// The same for shards, of which each chunk needs two.
+const SHARD_PATTERNS: [[Option<usize>; 3]; 5] = [
+    [Some(0), None, None],
+    [Some(1), None, None],
+    [Some(0), Some(1), None],
+    [Some(1), Some(0), None],
+    [Some(1), Some(1), None],
+];
 /// Enough that some have their replicas on any two machines.
 const LATE_KEYS: usize = 12;
 /// The unit in which the index has checksums.
@@ -48,7 +58,8 @@ impl Upkeep<'_> {
         let names = ["rots-0", "rots-1", "rots-beyond-repair"].map(str::to_owned);
         self.put(names.to_vec(), OBJECT_BYTES).map_err(|error| Failure::of_oracle("stuck", error))?;
         self.recover()?;
-        let patterns = [self.random.pick(&PATTERNS[..2]), self.random.pick(&PATTERNS[2..4]), PATTERNS[4]];
+        let all = if self.plan.coding.is_some() { SHARD_PATTERNS } else { PATTERNS };
+        let patterns = [self.random.pick(&all[..2]), self.random.pick(&all[2..4]), all[4]];
         for (key, pattern) in names.iter().zip(patterns) {
             self.rot(key, pattern);
         }
@@ -180,7 +191,11 @@ impl Upkeep<'_> {
             self.world.note(&format!("chunk {chunk} of {key} rots on {node}"));
             fire("chunk-rots", 1);
             let disk = self.world.disk(&node);
-            disk.edit(&disk.upload_path(&upload.to_string()), |bytes| bytes[OFFSETS[chunk]] ^= 3);
+            let (name, offsets) = match self.plan.coding {
+                Some(_) => (format!("{upload}-shard"), SHARD_OFFSETS),
+                None => (upload.to_string(), OFFSETS),
+            };
+            disk.edit(&disk.upload_path(&name), |bytes| bytes[offsets[chunk]] ^= 3);
         }
     }
 

@@ -74,6 +74,30 @@ impl Upkeep<'_> {
         Ok(())
     }
 
+    /// Turns the coding off, and then on again.
+    pub(super) fn convert(&mut self) -> Checked {
+        self.expect_refusal(
+            &LayoutChange { replication: Some(4), ..LayoutChange::default() },
+            "--coding off",
+        )?;
+        for coding in ["off", "2+1"] {
+            self.write();
+            let node = self.running_node();
+            let changed = self.world.call("c0", async move |client| {
+                client.pinned(&node).change_layout_and_coding(&LayoutChange::default(), Some(coding)).await
+            });
+            let (plan, _) = changed.map_err(|error| Failure::of_oracle("stuck", error.to_string()))?;
+            self.interrupt();
+            self.follow(&plan)?;
+            let layout = self.layout();
+            ensure(layout.unconverted() == 0 && layout.code == coding.parse().ok(), PROCEDURE, || {
+                format!("the status reports the end of the conversion to {coding} too soon")
+            })?;
+            self.check_copies(PROCEDURE, 3)?;
+        }
+        Ok(())
+    }
+
     /// Adds a disk to a machine.
     pub(super) fn grow(&mut self) -> Checked {
         let machine = self.world.nodes().len() % self.machines.len();
@@ -115,12 +139,16 @@ impl Upkeep<'_> {
         self.recover()
     }
 
-    /// Declares two disks of different machines lost. The third replica was in sync, so every write must survive.
+    /// Declares two disks of different machines lost. The third replica was in sync, so every write must survive, but for coded bodies.
     pub(super) fn lose_majority(&mut self) -> Checked {
         let first = self.random.index(self.machines.len());
         let disks =
             [first, (first + 1) % self.machines.len()].map(|machine| self.machines[machine][0].clone());
         let lost = LayoutChange { lost: self.ids(&disks), ..LayoutChange::default() };
+        let mut undecodable = Vec::from_iter(self.acknowledged.keys().cloned());
+        undecodable.retain(|key| {
+            self.plan.coding.is_some() && disks.iter().all(|disk| self.world.upload_of(disk, key).is_some())
+        });
         disks.iter().for_each(|disk| self.world.replace_disk(disk));
         let preview = self.retry(&LayoutChange { dry_run: true, ..lost.clone() })?;
         ensure(preview.outdated > 0 && preview.gone == 0, PROCEDURE, || {
@@ -136,6 +164,10 @@ impl Upkeep<'_> {
         ensure(plan.outdated == preview.outdated && plan.gone == 0, PROCEDURE, || {
             format!("{preview:?} was announced, and {plan:?} is done")
         })?;
+        if !undecodable.is_empty() {
+            self.world.run_for(Duration::from_secs(5));
+            self.put(undecodable, 10).map_err(|error| Failure::of_oracle("stuck", error))?;
+        }
         self.recover()?;
         self.world.end_accepted_loss();
         // Until the new disks had joined, the third replicas could only go to the two other machines.

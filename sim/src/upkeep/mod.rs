@@ -9,6 +9,7 @@
 //! * `retired`: a node answers every acknowledged retirement or fails, also after the registry has lost its data.
 //! * `procedure`: a command does what its plan said, or is refused and changes nothing; its reports of progress are true.
 //! * `damage`: an object is read and repaired if each chunk has one good copy, and otherwise reported; a scrub's verdict is true.
+//! * `decodable`: in a coded plan, after each yes and each procedure, every quorum can rebuild the bodies that it names.
 //! * `stuck`: a healthy cluster gets a yes, and an absence is repaired where there is room.
 
 mod absence;
@@ -185,6 +186,7 @@ impl Upkeep<'_> {
         match name {
             "drain" => self.drain(),
             "pause" => self.pause(),
+            "replicate" if self.plan.coding.is_some() => self.convert(),
             "replicate" => self.replicate(),
             "grow" => self.grow(),
             "lose_disk" => self.lose_disk(),
@@ -199,6 +201,7 @@ impl Upkeep<'_> {
             "share_zones" => self.share_zones(),
             _ => self.rotate(),
         }?;
+        self.check_decodable()?;
         self.check_served("procedure")?;
         tally::on_procedure(name);
         Ok(())
@@ -262,7 +265,7 @@ impl Upkeep<'_> {
     /// These puts may lack a quorum.
     fn write(&mut self) {
         let is_served = self.put(keys(self.plan.keys), 5_000).is_ok();
-        if is_served && self.random.one_in(3) {
+        if is_served && (self.random.one_in(3) || self.plan.coding.is_some()) {
             drop(self.put(vec!["large".to_owned()], (1 << 20) + 1));
         }
     }
