@@ -6,10 +6,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
+import { Admin } from "../../client-wasm/js/dist/admin.js";
 import { assertPlanted, attempt, KEY, plant, readable, secret, writeKeys } from "../encryption/folders.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB, Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { noise, sharp } from "../images/pictures.mjs";
 import { destroy, filesOf, startCoded, storedBytes, Written } from "./cluster.mjs";
 
@@ -23,6 +25,7 @@ test("an encrypted cluster of 4+2 serves every feature without two of its disks"
   assert.deepEqual(filesOf(servers), { shards: 6 * written.bodies.size, copies: 0 });
   assert(storedBytes(servers) < 1.6 * written.bytes, `${storedBytes(servers)} bytes store ${written.bytes}`);
   assert.deepEqual((await server.cli.status()).coding, { code: "4+2", unconverted: 0, unshrunk_bytes: 0 });
+  assert.equal((await new Admin({ endpoints: [server.url] }).status()).coding, "4+2");
 
   await plant(server);
   await server.cli.run("bucket", "set", "b", await server.cli.file("versioning = true"));
@@ -52,6 +55,7 @@ test("an encrypted cluster of 4+2 serves every feature without two of its disks"
   assert.equal((await sharp(thumbnail.bytes).metadata()).width, 90);
   await written.put(server, "b/in-the-outage", 2 * MIB);
   assert.equal(filesOf(servers).copies, 4);
+  await until("the metric shows the full copy", async () => (await server.metric('unshrunk_bytes\\{code="4\\+2"\\}')) === 2 * MIB);
   assertFails(await server.cli.attempt("cluster", "ok-to-stop", "node-2"), /quorum/);
 
   const restored = await Server.start(scope, "restored");

@@ -50,6 +50,13 @@ impl Collector for StatusCollector {
                 )?)?;
             }
         }
+        if !status.coding.is_empty() {
+            let own = status.nodes.iter().find(|node| node.node_id == status.node_id);
+            let bytes =
+                own.and_then(|node| node.details.as_ref()).map_or(0, |details| details.unshrunk_bytes);
+            let name = ("unshrunk_bytes", "Full copies on this node that await shrinking to shards");
+            gauges(encoder, name, "code", std::iter::once((&*status.coding, bytes)))?;
+        }
         findings(encoder, &status.findings)?;
         let backups = status.backups_unix_ms.iter().map(|(bucket, ms)| (&**bucket, ms / 1000));
         gauges(encoder, ("backup_timestamp_seconds", "When the last backup ended"), "bucket", backups)

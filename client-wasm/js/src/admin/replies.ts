@@ -24,6 +24,7 @@ export function statusOf(status: wire.StatusResponse): api.FullStatus {
     ...pick(status, "operations", "repairs", "paused", "moved", "movesLeftMs"),
     places: status.places.map(({ replicas, next }) => ({ replicas: indices(replicas), next: indices(next) })),
     ...pick(status, "replication", "featureLevel", "registryAlarm", "accessWarning", "warnings"),
+    coding: status.coding || undefined,
     risks: status.risks.map((risk) => pick(risk, "loss", "partitions", "domains") as api.Risk),
     machine: status.machine && machineOf(status.machine),
     // An older node sends neither its clock nor findings, which must not look like a healthy cluster.

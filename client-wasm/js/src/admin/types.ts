@@ -207,6 +207,8 @@ export interface FullNodeStatus extends Omit<NodeStatus, "report"> {
 export interface FullStatus extends Omit<ClusterStatus, "nodes"> {
   readonly nodes: readonly FullNodeStatus[];
   readonly replication: number;
+  /** The erasure code of objects over 1 MiB, such as `4+2`. Undefined if they are replicated. */
+  readonly coding?: string | undefined;
   readonly featureLevel: number;
   /** Client requests and repairs in flight on the answering node. */
   readonly operations: number;

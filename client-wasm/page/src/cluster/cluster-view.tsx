@@ -51,7 +51,9 @@ function Overview({ status }: { status: FullStatus }) {
         <Stat
           label="Nodes up"
           value={`${nodes.length - down} of ${nodes.length}`}
-          note={`${plural(status.replication, "replica")} per object`}
+          note={
+            status.coding ? `Erasure coding ${status.coding}` : `${plural(status.replication, "replica")} per object`
+          }
         />
         <Stat
           label="Healthy partitions"
