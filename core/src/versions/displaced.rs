@@ -10,13 +10,13 @@ use crate::ids::ObjectName;
 use crate::record::{Object, Record};
 
 /// A write after which this replica's body in `from` is gone, or belongs to no version. It must set that body aside first,
-/// unless `to` has it already.
+/// unless `to` has it already, intact.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Displacement {
     /// The register that has the body.
     pub from: ObjectName,
-    /// The register that needs it.
-    pub to: ObjectName,
+    /// The register that needs it. `None`: this replica cannot tell.
+    pub to: Option<ObjectName>,
 }
 
 /// Whether storing `record` in `register` can displace anything.
@@ -31,15 +31,23 @@ pub fn register_of(key: &ObjectName, record: &Record, id: VersionId) -> Option<O
     Some(if number == versions.current { key.clone() } else { key.side(number) })
 }
 
-/// Whether a replica displaces its `copy` of version `number` when it stores `new` in that side register. `key` is its record of the key,
-/// which may be too old to know of that version. Only a record from after the copy shows that the copy is not needed.
-pub fn displaces_copy(number: u64, copy: &Object, key: Option<&Record>, new: &Record) -> bool {
-    let is_garbage = key.is_some_and(|key| {
-        let versions = Versions::of(key);
-        let revision = versions.as_ref().map_or(key.version.0, |versions| versions.revision);
-        !versions.is_some_and(|versions| versions.kept.contains(number)) && stamp_of(copy) < Some(revision)
-    });
-    !is_garbage && new.object().is_none_or(|object| object.hash != copy.hash)
+/// What a replica displaces when it replaces its `copy` in the register `side` with `new`. `key` is its record of the key, which may be
+/// too old to know of that version. Only a record from after the copy shows where the version is, or that it is gone.
+pub fn displaced_copy(
+    side: &ObjectName,
+    copy: &Object,
+    key: Option<&Record>,
+    new: &Record,
+) -> Option<Displacement> {
+    if new.object().is_some_and(|object| object.hash == copy.hash) {
+        return None;
+    }
+    let revision_of = |key: &Record| Versions::of(key).map_or(key.version.0, |versions| versions.revision);
+    let to = match key.filter(|key| stamp_of(copy) < Some(revision_of(key))) {
+        Some(later) => Some(register_of(&side.origin()?.0, later, VersionId::of(copy))?),
+        None => None,
+    };
+    Some(Displacement { from: side.clone(), to: to.filter(|to| to != side) })
 }
 
 /// What a replica displaces when it replaces its `own` record of the key `register` with `new`.
@@ -51,7 +59,7 @@ pub fn displacements(register: &ObjectName, own: &Record, new: &Record) -> Vec<D
         let from = register_of(register, own, id)?;
         // The new record brings the body of its current version.
         let to = register_of(register, new, id).filter(|to| to != register && *to != from)?;
-        Some(Displacement { from, to })
+        Some(Displacement { from, to: Some(to) })
     };
     ids.into_iter().filter_map(displacement).collect()
 }
@@ -91,7 +99,7 @@ mod tests {
     }
 
     fn moved(from: ObjectName, to: u64) -> Displacement {
-        Displacement { from, to: key().side(to) }
+        Displacement { from, to: Some(key().side(to)) }
     }
 
     #[test]
@@ -112,25 +120,34 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_displaced_unless_a_later_record_of_its_key_does_not_keep_it() {
+    fn a_copy_is_displaced_unless_a_later_record_of_its_key_lacks_its_version() {
         let at = |seq| Ballot { seq, ..Ballot::ZERO };
-        let object = Object::new(Head::default(), 1_000, [2; 32], 1);
-        let copy = Entry { number: 4, version: Version(at(7)), object, is_current: false }.into_copy(at(7));
+        let copy_of = |id: VersionId| {
+            let mut object = Object::new(Head::default(), 1_000, [2; 32], 1);
+            id.set(&mut object);
+            Entry { number: 4, version: Version(at(7)), object, is_current: false }.into_copy(at(7))
+        };
         let as_of = |seq, mut key: Record| {
             key.version = Version(at(seq));
             key.versions.iter_mut().for_each(|versions| versions.revision = at(seq));
             Some(key)
         };
+        let target = |copy: &Object, record: Option<Record>| {
+            displaced_copy(&key().side(4), copy, record.as_ref(), &plain(DELETED)).map(|it| it.to)
+        };
+        let copy = copy_of(VersionId::Numbered { epoch: 9, number: 4 });
         let keeping = as_of(8, versioned(5, &[4], None));
-        for key in [None, as_of(3, plain(DELETED)), as_of(3, versioned(2, &[], None)), keeping.clone()] {
-            assert!(displaces_copy(4, &copy, key.as_ref(), &plain(DELETED)), "{key:?}");
-            assert!(displaces_copy(4, &copy, key.as_ref(), &plain(self::object(VersionId::Null))), "{key:?}");
+        for record in [None, as_of(3, plain(DELETED)), as_of(3, versioned(2, &[], None)), keeping.clone()] {
+            assert_eq!(target(&copy, record), Some(None));
         }
-        assert!(!displaces_copy(4, &copy, keeping.as_ref(), &plain(State::Object(copy.clone()))), "an edit");
-        for key in
-            [as_of(9, versioned(4, &[], None)), as_of(9, versioned(5, &[], None)), as_of(9, plain(DELETED))]
-        {
-            assert!(!displaces_copy(4, &copy, key.as_ref(), &plain(DELETED)), "{key:?}");
-        }
+        let edited = plain(State::Object(copy.clone()));
+        assert_eq!(displaced_copy(&key().side(4), &copy, keeping.as_ref(), &edited), None);
+        assert_eq!(target(&copy, as_of(9, versioned(4, &[], None))), Some(Some(key())));
+        assert_eq!(target(&copy, as_of(9, versioned(5, &[], None))), None);
+        assert_eq!(target(&copy, as_of(9, plain(DELETED))), None);
+
+        let null = copy_of(VersionId::Null);
+        assert_eq!(target(&null, as_of(9, versioned(1, &[0], Some(0)))), Some(Some(key().side(0))));
+        assert_eq!(target(&null, as_of(9, versioned(1, &[0], None))), None);
     }
 }

@@ -20,7 +20,7 @@ mod stack;
 pub use change::{Change, Changed, Edit, Keep, Needs, Prepared, Refusal, Save};
 pub use clock::{Clock, SKEW_MS_MAX, UNIX_MS_MIN, unexplained_ms};
 pub(crate) use decide::{Decider, Next, Verdict};
-pub use displaced::{Displacement, displacements, displaces_copy, may_displace, register_of};
+pub use displaced::{Displacement, displaced_copy, displacements, may_displace, register_of};
 pub use entry::{Entry, is_garbage, marker, stamp_of, version_of};
 pub use expiry::{Due, ExpiryRule};
 pub use id::VersionId;

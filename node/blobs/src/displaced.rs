@@ -10,9 +10,9 @@ use holdfast_core::ids::{NodeId, ObjectName, UploadId};
 use holdfast_core::record::{Object, Record};
 use holdfast_core::sometimes;
 use holdfast_core::term::Ballot;
-use holdfast_core::versions::{Displacement, displacements, displaces_copy};
+use holdfast_core::versions::{Displacement, displaced_copy, displacements};
 use node_storage::LargeBody;
-use node_storage::store::BODY_INSIDE_BYTES_MAX;
+use node_storage::store::{BODY_INSIDE_BYTES_MAX, StoreError};
 use node_storage::uploads::{Kind, UploadError};
 
 use crate::fetcher::ChunkFetcher;
@@ -72,12 +72,8 @@ impl DisplacedBodies {
         let mut below = u64::MAX;
         loop {
             below = self.blobs.kept.next_side(&key, below).await.ok()??;
-            let side = key.side(below);
-            if self.small_body_in(&side).await == Some(object.hash)
-                && let Ok(Some((_, record))) = self.blobs.store.read_aside(&side, true).await
-                && let Some(copy) = record.object().filter(|copy| copy.hash == object.hash)
-            {
-                return copy.body().inline().cloned();
+            if let Some(body) = self.intact_body_in(&key.side(below), &object.hash).await {
+                return Some(body);
             }
         }
     }
@@ -93,21 +89,30 @@ impl DisplacedBodies {
         let Some((_, own)) = self.head_of(register).await.filter(|(held, _)| *held < ballot) else {
             return registers;
         };
-        if let Some((key, number)) = register.origin() {
-            let key = self.head_of(&key).await.map(|(_, record)| record);
-            let is_displaced =
-                own.object().is_some_and(|copy| displaces_copy(number, copy, key.as_ref(), new));
-            registers.extend(
-                (is_displaced && self.small_body_in(register).await.is_some()).then(|| register.clone()),
-            );
-            return registers;
-        }
-        for Displacement { from, to } in displacements(register, &own, new) {
+        let displaced = match (register.origin(), own.object()) {
+            (Some((key, _)), Some(copy)) => {
+                let key = self.head_of(&key).await.map(|(_, record)| record);
+                Vec::from_iter(displaced_copy(register, copy, key.as_ref(), new))
+            }
+            (Some(_), None) => Vec::new(),
+            (None, _) => displacements(register, &own, new),
+        };
+        for Displacement { from, to } in displaced {
             let Some(hash) = self.small_body_in(&from).await else { continue };
-            let has_arrived = self.small_body_in(&to).await == Some(hash);
+            let has_arrived = match &to {
+                Some(to) => self.intact_body_in(to, &hash).await.is_some(),
+                None => false,
+            };
             registers.extend((!has_arrived).then_some(from));
         }
         registers
+    }
+
+    /// A head does not show that: a record whose body was unrecoverable is stored with zeros.
+    async fn intact_body_in(&self, register: &ObjectName, hash: &Hash) -> Option<Bytes> {
+        self.small_body_in(register).await.filter(|held| held == hash)?;
+        let (_, record) = self.blobs.store.read_aside(register, true).await.ok()??;
+        record.object().filter(|object| object.hash == *hash)?.body().inline().cloned()
     }
 
     /// The hash of a body that lies beside its head. A shorter one is a part of the head, and so is never corrupt alone.
@@ -142,6 +147,26 @@ impl DisplacedBodies {
 /// Whether this file of `owner` is a displaced body, and so no unfinished upload.
 pub(crate) fn is_displaced(id: UploadId, owner: &ObjectName) -> bool {
     id.0 >> 64 == u128::from(tag_of(owner))
+}
+
+/// Whether this file is a displaced body that a register of `owner` has too, but not intact.
+pub(crate) async fn awaits_repair(
+    blobs: &LocalBlobs,
+    id: UploadId,
+    owner: &ObjectName,
+) -> Result<bool, StoreError> {
+    let mut next = is_displaced(id, owner).then(|| (owner.clone(), u64::MAX));
+    while let Some((register, number)) = next {
+        let head = blobs.store.read_aside(&register, false).await?;
+        let object = head.as_ref().and_then(|(_, record)| record.object());
+        if object.is_some_and(|object| file_of(owner, object).upload == id)
+            && blobs.store.read_aside(&register, true).await.is_err()
+        {
+            return Ok(true);
+        }
+        next = blobs.kept.next_side(owner, number).await?.map(|below| (owner.side(below), below));
+    }
+    Ok(false)
 }
 
 /// Every replica derives the same file from the key and the hash, so they can ask each other for it.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_core::ids::{NodeId, ObjectName};
+use holdfast_core::ids::{NodeId, ObjectName, UploadId};
 use holdfast_core::term::Ballot;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_reply::Body as Reply;
@@ -14,12 +14,23 @@ use node_storage::store::StoreError;
 use tokio::time::timeout;
 
 use crate::coding::unless_suspected;
+use crate::displaced::awaits_repair;
 use crate::local::LocalBlobs;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Whether the unnamed file `id` may be the last intact copy of a version of `key`.
+pub(crate) async fn may_be_needed(
+    cluster: &Cluster,
+    blobs: &LocalBlobs,
+    id: UploadId,
+    key: &ObjectName,
+) -> Result<bool, StoreError> {
+    Ok(may_lack_version(cluster, blobs, key).await? || awaits_repair(blobs, id, key).await?)
+}
+
 /// Whether the key may have a version of which this replica has no record.
-pub(crate) async fn may_lack_version(
+async fn may_lack_version(
     cluster: &Cluster,
     blobs: &LocalBlobs,
     key: &ObjectName,

@@ -87,6 +87,31 @@ scenario!(
     }
 );
 
+scenario!(
+    a_renumbered_null_version_survives_that_only_a_side_register_knew,
+    WorldOptions { copy_rate: Some(1 << 18), ..options() },
+    |world| {
+        let first = put_version(world, 10);
+        world.wait_whole();
+        world.kill("n1");
+        configure(world, "versioning = \"suspended\"");
+        put_on_n0(world, FILL, SMALL_BYTES);
+        configure(world, "versioning = true");
+        change(world, Missed::Delete);
+        let newer = put_on_n0(world, 1, 8 << 20);
+        copy_only_the_side_registers(world);
+        // The unfinished copy of that large body would count as a leak.
+        for name in world.disk("n1").upload_files().into_keys() {
+            world.disk("n1").erase_upload(&name);
+        }
+        purge(world, first);
+        purge(world, newer);
+        change(world, Missed::Undelete);
+        change(world, Missed::Overwrite);
+        catch_up_with_the_last_copy(world, "null".to_owned(), SMALL_BYTES);
+    }
+);
+
 scenario!(a_replica_that_keeps_up_sets_nothing_aside, options(), |world| {
     put_version(world, SMALL_BYTES);
     for missed in [Missed::Overwrite, Missed::Delete, Missed::Undelete] {
@@ -139,24 +164,10 @@ fn get_a_side_register_first(world: &mut World, bytes: usize) {
     put_version(world, 10);
     world.wait_whole();
     world.kill("n1");
-    let put_on_n0 = |world: &mut World, fill, bytes| {
-        world.call("c0", async move |client| {
-            let client = client.only("n0");
-            client.put(BUCKET, KEY, vec![fill; bytes], PutOptions::default()).await.unwrap();
-            client.versions(BUCKET, KEY).try_next().await.unwrap().unwrap().version_id
-        })
-    };
     let id = put_on_n0(world, FILL, bytes);
     let newer = put_on_n0(world, 1, 8 << 20);
-    // The key's record waits for its body, which takes half a minute.
-    world.restart("n1");
-    world.run_for(Duration::from_secs(10));
-    world.kill("n1");
-    let files = world.disk("n1").contents();
-    assert!(files.values().any(|file| memchr::memmem::find(file, &[FILL; 400]).is_some()));
-    world.call("c0", async move |client| {
-        client.only("n0").purge(BUCKET, KEY, Purge::Version(&newer), Default::default()).await.unwrap();
-    });
+    copy_only_the_side_registers(world);
+    purge(world, newer);
     world.run_for(Duration::from_secs(30));
     world.ask_to_stop("n2");
     world.ask_to_stop("n0");
@@ -169,6 +180,30 @@ fn get_a_side_register_first(world: &mut World, bytes: usize) {
         client.only("n0").get_version(BUCKET, KEY, &id, GetOptions::default()).await
     });
     assert!(got.unwrap().body == vec![FILL; bytes]);
+}
+
+/// Runs n1 for a while. The key's record waits for its large body, which takes half a minute.
+fn copy_only_the_side_registers(world: &mut World) {
+    world.restart("n1");
+    world.run_for(Duration::from_secs(10));
+    world.kill("n1");
+    let files = world.disk("n1").contents();
+    assert!(files.values().any(|file| memchr::memmem::find(file, &[FILL; 400]).is_some()));
+}
+
+/// Returns the version's id.
+fn put_on_n0(world: &mut World, fill: u8, bytes: usize) -> String {
+    world.call("c0", async move |client| {
+        let client = client.only("n0");
+        client.put(BUCKET, KEY, vec![fill; bytes], PutOptions::default()).await.unwrap();
+        client.versions(BUCKET, KEY).try_next().await.unwrap().unwrap().version_id
+    })
+}
+
+fn purge(world: &mut World, id: String) {
+    world.call("c0", async move |client| {
+        client.only("n0").purge(BUCKET, KEY, Purge::Version(&id), Default::default()).await.unwrap();
+    });
 }
 
 fn miss_and_lose_the_other_copies(world: &mut World, missed: &[Missed], id: String, bytes: usize) {
