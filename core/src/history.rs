@@ -5,6 +5,7 @@
 //! never took effect on this key: no clock is trusted, a client whose clock is behind only gets told to take a fresh
 //! op id ([`Seen::Forgotten`]).
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::ids::OpId;
@@ -69,12 +70,13 @@ pub struct History {
     entries: Vec<(OpId, Effect)>,
     /// Operations up to this id may have been forgotten.
     floor: OpId,
+    inherited: Option<Box<Version>>,
 }
 
 impl History {
     /// From storage or the wire; sorts and bounds what it is given.
     pub fn from_parts(entries: impl IntoIterator<Item = (OpId, Effect)>, floor: OpId) -> Self {
-        let mut history = Self { entries: Vec::new(), floor };
+        let mut history = Self { floor, ..Self::default() };
         for (op, effect) in entries {
             history.push(op, effect);
         }
@@ -89,6 +91,17 @@ impl History {
     /// Operations up to this id may have been forgotten.
     pub fn floor(&self) -> OpId {
         self.floor
+    }
+
+    /// The version of an earlier record of the key, if the current object has taken over its upload: see [`Seal`](crate::coding::Seal).
+    pub fn inherited(&self) -> Option<Version> {
+        self.inherited.as_deref().copied()
+    }
+
+    /// With that version.
+    #[must_use]
+    pub fn with_inherited(self, inherited: Option<Version>) -> Self {
+        Self { inherited: inherited.map(Box::new), ..self }
     }
 
     /// The highest id that it knows, or has forgotten.

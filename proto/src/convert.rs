@@ -72,7 +72,11 @@ impl From<&History> for v1::History {
             OpId(0) => bytes::Bytes::new(),
             floor => id_bytes(floor.to_bytes()),
         };
-        Self { entries: entries.collect(), floor }
+        Self {
+            entries: entries.collect(),
+            floor,
+            inherited: history.inherited().map(|version| version.0.into()),
+        }
     }
 }
 
@@ -97,7 +101,8 @@ impl TryFrom<v1::History> for History {
             Ok((OpId::from_slice(&entry.op_id)?, effect))
         });
         let entries: Vec<_> = entries.collect::<Result<_, Invalid>>()?;
-        Ok(Self::from_parts(entries, floor))
+        let inherited = history.inherited.map(Ballot::try_from).transpose()?.map(Version);
+        Ok(Self::from_parts(entries, floor).with_inherited(inherited))
     }
 }
 

@@ -59,19 +59,32 @@ pub enum Arrival {
     Proposal(ConfigVersion),
 }
 
-/// An upload, and the ballot at which a leader made it a key's current body. The upload alone will not do, nor will the op id: a put
-/// may be tried again after other replicas have deleted their shards.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// Tells whether two records have their upload from one put. The upload alone will not do, nor will the op id: a put may be tried
+/// again after other replicas have deleted their shards.
+#[derive(Clone, Copy, Debug)]
 pub struct Seal {
     upload: UploadId,
+    /// The version that the object has, or had when it was last current.
     version: Version,
+    /// An edit or an undelete gives a new version to an upload that the key has needed all along. This is the earlier one.
+    inherited: Option<Version>,
 }
 
 impl Seal {
     /// The seal of a key's record or of a version's copy. `None`: it names no upload.
     pub fn of(record: &Record) -> Option<Self> {
         let object = record.object()?;
-        Some(Self { upload: object.body().upload()?, version: version_of(object).unwrap_or(record.version) })
+        Some(Self {
+            upload: object.body().upload()?,
+            version: version_of(object).unwrap_or(record.version),
+            inherited: record.history.inherited(),
+        })
+    }
+
+    /// Whether they are of one put. It may miss that after several undeletes, which only costs a poll.
+    pub fn matches(self, other: Self) -> bool {
+        let is_others = |version| version == other.version || Some(version) == other.inherited;
+        self.upload == other.upload && (is_others(self.version) || self.inherited.is_some_and(is_others))
     }
 }
 

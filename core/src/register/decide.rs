@@ -16,7 +16,7 @@ use crate::record::{Object, Record, State};
 use crate::sometimes;
 use crate::term::{Ballot, Term, Version};
 use crate::versions::{
-    Change, Changed, Clock, Decider, Needs, Next, Prepared, Refusal, Verdict, VersionId, stamp_of,
+    Change, Changed, Clock, Decider, Needs, Next, Prepared, Refusal, Verdict, VersionId, stamp_of, version_of,
 };
 
 /// Whether other attempts of the same operation may be about: one that is half written at a minority can be completed
@@ -211,6 +211,16 @@ impl Current<'_> {
         Arc::new(Record { outbox: self.outbox(), ..record })
     }
 
+    /// The version from which `object` takes over its upload: of the current object, or of the `copy` of a kept one.
+    fn bequest(self, object: &Object, copy: Option<&Object>) -> Option<Version> {
+        let upload = object.body().upload()?;
+        let has_upload = |other: &Object| other.body().upload() == Some(upload);
+        match self.record.filter(|record| record.object().is_some_and(has_upload)) {
+            Some(record) => Some(record.history.inherited().unwrap_or(record.version)),
+            None => version_of(copy.filter(|copy| has_upload(copy))?),
+        }
+    }
+
     fn has_versions(self) -> bool {
         self.record.is_some_and(|record| record.versions.is_some())
     }
@@ -244,6 +254,7 @@ pub fn decide(current: Current<'_>, request: &Request, ballot: Ballot) -> Decisi
             }
             let version = Version(ballot);
             let history = remember(current, *op, OpEffect::Put(version));
+            let history = history.with_inherited(current.bequest(object, None));
             let record = Record::new(version, State::Object(Object::clone(object)), history);
             let modified_unix_ms = Some(object.modified_unix_ms);
             Decision::Apply(current.followed_by(record), Answer::Put { version, modified_unix_ms })
@@ -319,6 +330,16 @@ fn decide_change(current: Current<'_>, request: &ChangeRequest, ballot: Ballot) 
         }
         Err(Verdict::Refused(refusal)) => return refused(Answer::NotChanged(refusal)),
     };
+    let inherited = match &state {
+        Some(State::Object(object)) => {
+            // Of any other change, the copy may be that of a version which is no longer kept.
+            let promoted =
+                prepared.as_ref().filter(|_| matches!(change, Change::Remove { .. } | Change::Revive { .. }));
+            current.bequest(object, promoted.and_then(|prepared| prepared.copy.as_deref()))
+        }
+        Some(State::Tombstone { .. }) => None,
+        None => current.record.and_then(|record| record.history.inherited()),
+    };
     let (version, state) = match state {
         Some(state) => (Version(ballot), state),
         None => current.record.map(|record| (record.version, record.state.clone())).expect("it has versions"),
@@ -329,8 +350,8 @@ fn decide_change(current: Current<'_>, request: &ChangeRequest, ballot: Ballot) 
         }
         _ => OpEffect::Revised(changed.version),
     };
-    let mut record =
-        Record { version, state, history: remember(current, op, effect), versions, outbox: current.outbox() };
+    let history = remember(current, op, effect).with_inherited(inherited);
+    let mut record = Record { version, state, history, versions, outbox: current.outbox() };
     // A receiver that tags what it has scanned must not trigger itself.
     let notice = notice.as_ref().filter(|_| !matches!(change, Change::Edit(..)));
     if let Some(event) =
@@ -457,7 +478,7 @@ fn fence(current: Current<'_>, op: OpId, unix_ms: u64, ballot: Ballot) -> Arc<Re
 
 /// A new tombstone.
 fn nothing(history: History, unix_ms: u64, ballot: Ballot) -> Record {
-    Record::new(Version(ballot), State::Tombstone { deleted_unix_ms: unix_ms }, history)
+    Record::new(Version(ballot), State::Tombstone { deleted_unix_ms: unix_ms }, history.with_inherited(None))
 }
 
 fn remember(current: Current<'_>, op: OpId, effect: OpEffect) -> History {
