@@ -98,6 +98,11 @@ impl PartitionBytes {
         self.small.saturating_add(self.large / code.map_or(1, |code| code.data_shards() as u64))
     }
 
+    /// A shard is written before its full copy is removed.
+    fn shard_bytes(self, code: Option<Code>) -> u64 {
+        code.map_or(0, |code| self.large / code.data_shards() as u64)
+    }
+
     /// What `node` gains while a partition that is `place` now has full copies on its new replicas.
     fn gained_by(self, node: NodeId, place: &PartitionLayout) -> u64 {
         match place.coding {
@@ -156,8 +161,7 @@ impl Layout {
                     end_conversion(place, code);
                 }
             } else if place.is_converting_to(code) {
-                let is_repair = was.replicas.iter().any(|node| conversion.silent.contains(node));
-                if !is_repair && !wave.admits(partition, was, place.goal()) {
+                if !wave.admits(partition, was, place.goal()) {
                     self.queued.insert(partition, place.goal().into());
                     place.clone_from(was);
                 }
@@ -189,7 +193,8 @@ impl Layout {
                 if !place.has_code(next.code) {
                     expansion_bytes = expansion_bytes.saturating_add(size.gained_by(*node, place));
                     let largest = largest.entry(*node).or_default();
-                    *largest = size.on_replica(None).max(*largest);
+                    *largest =
+                        size.on_replica(None).saturating_add(size.shard_bytes(next.code)).max(*largest);
                 }
             }
         }
@@ -229,7 +234,8 @@ fn add(bytes: &mut BTreeMap<NodeId, u64>, node: NodeId, more_bytes: u64) {
 /// The partitions that convert at a time.
 struct Wave<'a> {
     conversion: &'a Conversion<'a>,
-    /// How many are under way.
+    code: Option<Code>,
+    /// How many are under way. Those that wait for a silent node are left out, since the others may be repairs.
     partitions: u16,
     /// No more begin until half of the previous wave has ended: each group costs a walk over all keys.
     is_open: bool,
@@ -239,13 +245,14 @@ struct Wave<'a> {
 
 impl<'a> Wave<'a> {
     fn after(last: &Layout, code: Option<Code>, conversion: &'a Conversion<'a>) -> Self {
-        let mut wave = Self { conversion, partitions: 0, is_open: true, promised_bytes: BTreeMap::new() };
+        let mut wave =
+            Self { conversion, code, partitions: 0, is_open: true, promised_bytes: BTreeMap::new() };
         for (partition, place) in Partition::all().zip(&last.partitions) {
             if place.is_converting_to(code) {
                 wave.add(partition, place, place.goal());
             } else if place.has_code(code) && conversion.unshrunk.contains(partition) {
                 // The free space shows its copies already.
-                wave.partitions += 1;
+                wave.count(place.goal());
             }
         }
         wave.is_open = wave.partitions <= conversion.wave / 2;
@@ -259,7 +266,8 @@ impl<'a> Wave<'a> {
             let Some(&usable_bytes) = self.conversion.usable_bytes.get(node) else { return false };
             let budget_bytes = if self.partitions == 0 { usable_bytes } else { usable_bytes / 2 };
             let promised_bytes = self.promised_bytes.get(node).copied().unwrap_or(0);
-            promised_bytes.saturating_add(size.gained_by(*node, place)) <= budget_bytes
+            let needed_bytes = size.gained_by(*node, place).saturating_add(size.shard_bytes(self.code));
+            promised_bytes.saturating_add(needed_bytes) <= budget_bytes
         };
         let is_admitted = self.is_open && self.partitions < self.conversion.wave && goal.iter().all(fits);
         if is_admitted {
@@ -270,9 +278,13 @@ impl<'a> Wave<'a> {
 
     fn add(&mut self, partition: Partition, place: &PartitionLayout, goal: &[NodeId]) {
         let size = self.conversion.sizes.get(partition.index()).copied().unwrap_or_default();
-        self.partitions += 1;
+        self.count(goal);
         for node in goal {
             add(&mut self.promised_bytes, *node, size.gained_by(*node, place));
         }
+    }
+
+    fn count(&mut self, goal: &[NodeId]) {
+        self.partitions += u16::from(!goal.iter().any(|node| self.conversion.silent.contains(node)));
     }
 }
