@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_core::error::Invalid;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::placement::{Conversion, Crowding, Layout, PartitionBytes};
+use holdfast_core::placement::{Conversion, Layout, PartitionBytes, Survival};
 use holdfast_proto::v1;
 
 use crate::reporter::{Holdings, Reporter};
@@ -66,7 +66,8 @@ pub(crate) fn plan(
     for (node, needed_bytes) in space.needed_bytes.iter().filter(|_| next.code != layout.code) {
         let Some(Holdings { usable_bytes, .. }) = holdings.get(node) else {
             return Err(Invalid::owned(format!(
-                "node {node} has not reported its free space, and a conversion needs every replica: start it, or drain it"
+                "node {node} has not reported its free space, and a conversion needs every replica: start it, or drain it. \
+                 If its disk is gone and no other can take its place, first run `holdfast cluster lost {node}`"
             )));
         };
         if needed_bytes > usable_bytes {
@@ -81,17 +82,15 @@ pub(crate) fn plan(
         bytes_before: space.before_bytes,
         bytes_peak: space.peak_bytes,
         bytes_after: space.after_bytes,
-        before: Some(survival(layout)),
-        after: Some(survival(next)),
+        before: Some(survival_to_wire(layout.survival())),
+        after: Some(survival_to_wire(next.final_survival())),
     })
 }
 
-fn survival(layout: &Layout) -> v1::Survival {
-    let replicas = u32::from(layout.replication);
-    let minority = (replicas - 1) / 2;
+fn survival_to_wire(survival: Survival) -> v1::Survival {
     v1::Survival {
-        serves_without_disks: minority,
-        serves_without_zones: minority / Crowding::of(layout).most_in_a_zone as u32,
-        recovers_without_disks: layout.code.map_or(replicas - 1, |code| code.parity_shards() as u32),
+        serves_without_disks: survival.serves_without_disks as u32,
+        serves_without_zones: survival.serves_without_zones as u32,
+        recovers_without_disks: survival.recovers_without_disks as u32,
     }
 }

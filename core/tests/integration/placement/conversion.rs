@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_core::coding::{Code, Coding};
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::placement::{
-    Conversion, Layout, PartitionBytes, PlanError, check_code, first_coded_layout, first_layout, next_layout,
+    Conversion, Layout, Leaving, PartitionBytes, PlanError, Survival, check_code, first_coded_layout,
+    first_layout, next_layout,
 };
 
 use super::{Nodes, nodes};
@@ -106,6 +107,32 @@ fn nothing_begins_on_a_disk_without_space_for_one_partition() {
 }
 
 #[test]
+fn repairs_during_a_conversion_keep_to_the_waves_and_the_free_space() {
+    let coded = first_coded_layout(&zones("abcdef"), code("4+2")).unwrap();
+    let dead = *coded.nodes.keys().next().unwrap();
+    let mut members = coded.nodes.clone();
+    members.get_mut(&dead).unwrap().leaving = Some(Leaving::Away);
+    let wanted = Layout { code: Some(code("3+2")), ..coded.clone() };
+    let planned = next_layout(&wanted, &members, 5, |node| node != dead).unwrap();
+    let converting = |usable_bytes| {
+        let conversion = Conversion {
+            sizes: &SIZES,
+            usable_bytes: members
+                .keys()
+                .filter(|node| **node != dead)
+                .map(|node| (*node, usable_bytes))
+                .collect(),
+            silent: [dead].into(),
+            wave: WAVE,
+            ..Conversion::default()
+        };
+        let next = planned.clone().converted(&coded, &conversion);
+        next.partitions.iter().filter(|place| place.coding == Coding::Converting).count()
+    };
+    assert_eq!([u64::MAX, 21_000, 1_000].map(converting), [WAVE.into(), 10, 0]);
+}
+
+#[test]
 fn a_plan_shows_half_the_space() {
     let first = first_layout(&zones("aabbcc"), 3).unwrap();
     let coded = convert(first.clone(), Some(code("4+2")), u64::MAX);
@@ -116,6 +143,25 @@ fn a_plan_shows_half_the_space() {
     );
     let back = coded.space_plan(&first, &SIZES, WAVE);
     assert!(back.needed_bytes.values().all(|bytes| *bytes == 512 * 1_010 - 1024 * 260 + 1_010), "{back:?}");
+}
+
+#[test]
+fn survival_is_that_of_the_weakest_partition() {
+    let losses = |it: Survival| [it.serves_without_disks, it.serves_without_zones, it.recovers_without_disks];
+    let first = first_layout(&zones("aabbcc"), 3).unwrap();
+    assert_eq!(losses(first.survival()), [1, 1, 2]);
+    let coded = convert(first.clone(), Some(code("4+2")), u64::MAX);
+    assert_eq!(losses(coded.survival()), [2, 1, 2]);
+
+    let mut half_way = coded.clone();
+    half_way.partitions[0] = first.partitions[0].clone();
+    half_way.queued.insert(Partition::all().next().unwrap(), coded.partitions[0].replicas.clone());
+    assert_eq!(losses(half_way.survival()), [1, 1, 2]);
+    assert_eq!(losses(half_way.final_survival()), [2, 1, 2]);
+
+    let mut degraded = coded;
+    degraded.nodes.values_mut().next().unwrap().leaving = Some(Leaving::Lost);
+    assert_eq!(losses(degraded.survival()), [1, 0, 1]);
 }
 
 #[test]
