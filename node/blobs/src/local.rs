@@ -28,7 +28,7 @@ use crate::coding::backlog::Backlog;
 use crate::coding::deleter::Deleter;
 use crate::finder::Finder;
 use crate::kept::KeptBodies;
-use crate::outdated::may_lack_version;
+use crate::outdated::may_be_needed;
 use crate::unnamed::{OWNERS_BYTES_MAX, Owned, Unnamed, parse_owners};
 
 /// Keeps the owners of unfinished uploads over a restart. Without it they are only not counted.
@@ -88,6 +88,7 @@ impl LocalBlobs {
         let pulse = Arc::new(Pulse::new(SWEEP_EVERY.min(expiry)));
         let unnamed = Mutex::new(Unnamed::new(expiry));
         Self {
+            backlog: Backlog::new(store.clone()),
             files,
             expiry,
             unnamed,
@@ -101,7 +102,6 @@ impl LocalBlobs {
             started: SetOnce::new(),
             claims: Mutex::default(),
             deletions: Mutex::default(),
-            backlog: Backlog::new(),
         }
     }
 
@@ -394,7 +394,7 @@ impl LocalBlobs {
         }
         // A record that names it may be on its way, and the other replicas' copies may be corrupt.
         if let Some(footer) = &footer
-            && Box::pin(may_lack_version(&deleter.polls.cluster, self, &footer.owner)).await != Ok(false)
+            && Box::pin(may_be_needed(&deleter.polls.cluster, self, id, &footer.owner)).await != Ok(false)
             && self.unnamed.lock().postpone(id)
         {
             sometimes!("a lagging replica keeps a replaced file until it has all versions of its key");
@@ -409,7 +409,7 @@ impl LocalBlobs {
         self.unnamed.lock().forget_postponement(id);
         let removed = self.files.remove(id).await.map_err(|error| self.remove_later(id, error));
         sometimes!(removed.is_ok(), "the bytes of an upload that no record names are removed");
-        removed.is_ok()
+        removed.inspect(|()| self.backlog.on_removed(id)).is_ok()
     }
 
     fn remove_later(&self, id: UploadId, error: UploadError) {

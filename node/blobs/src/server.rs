@@ -253,11 +253,22 @@ impl BlobServer {
         // Another try of the same put may have come as far as its record.
         if !self.blobs.holds(&body).await {
             let position = if asked.as_shard { self.position_to_seal(&body).await? } else { None };
+            if position.is_none() && !self.could_shrink(&body) {
+                return Err(self.blobs.judged(UploadError::DiskFull));
+            }
             let sealed = self.seal_or_replace(&body, position).await;
             self.hurry_if_aborted(body.upload);
             sealed.map_err(|error| self.blobs.judged(error))?;
         }
         Ok(Reply::Seal(v1::SealReply {}))
+    }
+
+    /// In a coded partition, a full copy must leave the space for its shard.
+    fn could_shrink(&self, body: &LargeBody) -> bool {
+        let position =
+            self.holder.begin(body.name.partition()).and_then(|storing| storing.replica.position());
+        let spare_bytes = self.store.reserve_bytes() / 2;
+        position.is_none_or(|position| self.holder.space.fits(position.code, body.size, spare_bytes))
     }
 
     async fn position_to_seal(&self, body: &LargeBody) -> Result<Option<Position>, Error> {

@@ -1,19 +1,23 @@
 //! The bodies whose files are larger than their partitions ask for. Only space depends on it, and the scrub finds what it loses.
 //!
-//! Bodies are queued in memory. The partitions that have any are stored, and are walked after a start.
+//! Bodies are queued in memory. The partitions that have any are stored, and are walked after a start. Until all are done, the
+//! store holds back the space for the largest one's shard.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use holdfast_core::coding::Code;
 use holdfast_core::ids::{ObjectName, Partition, UploadId};
 use holdfast_core::limit::Limit;
 use holdfast_core::partition_set::PartitionSet;
 use node_env::pulse::Pulse;
 use node_env::{Env, checked_file, on_disk};
+use node_storage::store::Store;
+use node_storage::uploads::shard_file_bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Has the number of each such partition, on a line of its own.
+/// Has the size of the largest body, and then the number of each such partition, each on a line of its own.
 const FILE: &str = "unshrunk";
 const FILE_BYTES_MAX: u64 = 16 << 10;
 /// Less than a named file waits in the incoming directory, where a start would find it.
@@ -24,6 +28,7 @@ const QUEUED_MAX: Limit = Limit::new("bodies awaiting shrinking", 1 << 16, 1);
 /// The work of the coder.
 pub(crate) struct Backlog {
     state: Mutex<State>,
+    store: Store,
     /// There is new work.
     pub(super) added: Notify,
     changed: Pulse,
@@ -33,6 +38,9 @@ pub(crate) struct Backlog {
 struct State {
     bodies: BTreeMap<UploadId, Queued>,
     additions: u64,
+    /// The size of the largest body since the backlog was last empty.
+    largest_bytes: u64,
+    code: Option<Code>,
     /// The partitions that may have further such bodies.
     unwalked: PartitionSet,
     /// The same, while their walk is under way.
@@ -61,13 +69,14 @@ pub struct Unshrunk {
 }
 
 impl Backlog {
-    pub(crate) fn new() -> Self {
-        Self { state: Mutex::default(), added: Notify::new(), changed: Pulse::new(STORE_AFTER) }
+    pub(crate) fn new(store: Store) -> Self {
+        Self { state: Mutex::default(), store, added: Notify::new(), changed: Pulse::new(STORE_AFTER) }
     }
 
     pub(crate) fn add(&self, upload: UploadId, owner: &ObjectName, bytes: u64) {
         self.change(|state| {
             state.additions += 1;
+            state.largest_bytes = bytes.max(state.largest_bytes);
             if state.bodies.len() < QUEUED_MAX.get() || state.bodies.contains_key(&upload) {
                 state
                     .bodies
@@ -77,6 +86,12 @@ impl Backlog {
             }
         });
         self.added.notify_one();
+    }
+
+    pub(super) fn set_code(&self, code: Option<Code>) {
+        if self.state.lock().code != code {
+            self.change(|state| state.code = code);
+        }
     }
 
     pub(super) fn add_partitions(&self, partitions: &PartitionSet) {
@@ -96,6 +111,13 @@ impl Backlog {
                 state.bodies.remove(&done.upload);
             }
         });
+    }
+
+    /// The caller has removed the upload's files, and still holds its claim.
+    pub(crate) fn on_removed(&self, upload: UploadId) {
+        if self.state.lock().bodies.contains_key(&upload) {
+            self.change(|state| drop(state.bodies.remove(&upload)));
+        }
     }
 
     /// Returns the unwalked partitions that are ready for a walk.
@@ -137,8 +159,11 @@ impl Backlog {
         let read = on_disk(env, |disk| checked_file::read(disk, FILE, FILE_BYTES_MAX)).await;
         let text = read.ok().map(Option::unwrap_or_default);
         let parse = |line: &str| Partition::new(line.parse().ok()?).ok();
-        let stored = text.as_ref().and_then(|text| text.lines().map(parse).collect());
+        let stored = text.as_ref().and_then(|text| text.lines().skip(1).map(parse).collect());
         self.add_partitions(&stored.unwrap_or_else(|| Partition::all().collect()));
+        if let Some(bytes) = text.as_ref().and_then(|text| text.lines().next()?.parse().ok()) {
+            self.change(|state| state.largest_bytes = state.largest_bytes.max(bytes));
+        }
         text
     }
 
@@ -147,8 +172,9 @@ impl Backlog {
         loop {
             self.changed.tick().await;
             let partitions = self.unshrunk().partitions;
-            let text =
-                String::from_iter(partitions.iter().map(|partition| format!("{}\n", partition.number())));
+            let largest_bytes = Some(self.state.lock().largest_bytes).filter(|_| !partitions.is_empty());
+            let numbers = largest_bytes.into_iter().chain(partitions.iter().map(|it| it.number().into()));
+            let text = String::from_iter(numbers.map(|number| format!("{number}\n")));
             if stored.as_ref() != Some(&text) {
                 let written =
                     on_disk(env, |disk| checked_file::write(disk, FILE, &text).map(|()| text)).await;
@@ -160,7 +186,13 @@ impl Backlog {
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {
-        change(&mut self.state.lock());
+        let state = &mut *self.state.lock();
+        change(state);
+        if state.bodies.is_empty() && state.unwalked.is_empty() && state.walking.is_empty() {
+            state.largest_bytes = 0;
+        }
+        let code = state.code.filter(|_| state.largest_bytes > 0);
+        self.store.hold_back(code.map_or(0, |code| shard_file_bytes(code, state.largest_bytes)));
         self.changed.start();
     }
 }

@@ -8,11 +8,13 @@ use holdfast_core::ids::{ObjectName, Partition};
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::term::ConfigVersion;
+use holdfast_core::versions::{VersionId, register_of};
 use node_storage::LargeBody;
 use node_storage::uploads::{BodyFiles, FileState, UploadError};
 use parking_lot::Mutex;
 
 use super::polls::Polls;
+use super::space::ShardSpace;
 use super::{are_all_up, replica_of};
 use crate::sealer::Sealer;
 
@@ -20,6 +22,7 @@ use crate::sealer::Sealer;
 pub(crate) struct Holder {
     pub(crate) sealer: Arc<Sealer>,
     pub(crate) polls: Arc<Polls>,
+    pub(crate) space: ShardSpace,
     /// How many records are on their way into the store under each config.
     storing: Mutex<BTreeMap<(Partition, ConfigVersion), usize>>,
 }
@@ -41,7 +44,8 @@ pub(crate) enum Files {
 
 impl Holder {
     pub(crate) fn new(sealer: Arc<Sealer>, polls: Arc<Polls>) -> Self {
-        Self { sealer, polls, storing: Mutex::default() }
+        let space = ShardSpace::new(sealer.blobs.env.disk.clone());
+        Self { sealer, polls, space, storing: Mutex::default() }
     }
 
     /// `None`: this node has never known a coded layout, so every file is a full copy.
@@ -68,14 +72,22 @@ impl Holder {
         record: &Record,
         config: ConfigVersion,
     ) -> Arrival {
-        let key = register.origin().map(|(key, _)| key);
-        for local in [Some(register), key.as_ref()].into_iter().flatten() {
-            let held = self.sealer.store.read_aside(local, false).await.ok().flatten();
-            if held.and_then(|(_, held)| Seal::of(&held)).is_some_and(|seal| Some(seal) == Seal::of(record)) {
-                return Arrival::CarriedOn;
-            }
-        }
-        Arrival::Proposal(config)
+        let read =
+            async |register: &ObjectName| Some(self.sealer.store.read_aside(register, false).await.ok()??.1);
+        let own = read(register).await;
+        // The version comes from the key's register to a side register, or the other way.
+        let previous = match (register.origin(), &own, record.object()) {
+            (Some((key, _)), ..) => Some(key),
+            (None, Some(own), Some(object)) => register_of(register, own, VersionId::of(object)),
+            _ => None,
+        };
+        let previous = match previous.filter(|previous| previous != register) {
+            Some(previous) => read(&previous).await,
+            None => None,
+        };
+        let mut seals = [own, previous].into_iter().flatten().filter_map(|held| Seal::of(&held));
+        let is_carried_on = Seal::of(record).is_some_and(|seal| seals.any(|held| held.matches(seal)));
+        if is_carried_on { Arrival::CarriedOn } else { Arrival::Proposal(config) }
     }
 
     /// Fetches what is missing. `is_copy`: at the pace of background copies.

@@ -9,6 +9,7 @@ pub(crate) mod deleter;
 pub(crate) mod holder;
 pub(crate) mod polls;
 mod shrinker;
+mod space;
 pub(crate) mod stripe;
 pub(crate) mod writer;
 

@@ -7,7 +7,7 @@ use holdfast_core::hash_tree::ChunkHasher;
 use holdfast_core::sometimes;
 use holdfast_core::upload::Incomplete;
 use node_storage::LargeBody;
-use node_storage::uploads::{FileState, Kind, Piece, UploadError};
+use node_storage::uploads::{BodyFiles, FileState, Kind, Piece, UploadError};
 
 use super::holder::Holder;
 use crate::repair::BlobRepair;
@@ -40,7 +40,7 @@ impl Shrinker<'_> {
             None if self.is_copy_intact().await? => Kind::Shard,
             // Its restoration was interrupted, or the shard has taken its place.
             Some(_) if files.copy == FileState::Unsealed => Kind::Copy,
-            Some(position) if self.may_shrink(position).await? => Kind::Copy,
+            Some(position) if self.may_shrink(position, &files).await? => Kind::Copy,
             _ => return Ok(false),
         };
         blobs.files.remove_file(body.upload, excess).await?;
@@ -51,23 +51,23 @@ impl Shrinker<'_> {
         Ok(true)
     }
 
-    async fn may_shrink(&self, position: Position) -> Result<bool, UploadError> {
+    async fn may_shrink(&self, position: Position, files: &BodyFiles) -> Result<bool, UploadError> {
         let polls = &self.holder.polls;
+        let space = self.holder.space.promise(position.code, self.body.size);
+        if space.is_none() && files.position != Some(position) {
+            // An interrupted attempt may have the space that the next one needs.
+            if files.shard == FileState::Unsealed {
+                self.holder.sealer.blobs.files.remove_file(self.body.upload, Kind::Shard).await?;
+            }
+            return Ok(false);
+        }
         // In a move, the next config may give this node another slot. The first poll only spares work.
         let is_shrinkable = self.replica.place().next.is_none()
-            && self.has_space(position)
             && polls.may_rely(self.replica, self.body).await
             && self.write_shard(position).await?
             && polls.may_rely(self.replica, self.body).await;
         sometimes!(is_shrinkable, "a full copy is shrunk to a shard");
         Ok(is_shrinkable)
-    }
-
-    /// Shrinking frees space, so it may use half of the reserve.
-    fn has_space(&self, position: Position) -> bool {
-        let sealer = &self.holder.sealer;
-        let needed_bytes = position.code.piece_bytes(self.body.size) + sealer.store.reserve_bytes() / 2;
-        sealer.blobs.env.disk.free().is_ok_and(|free_bytes| free_bytes > needed_bytes)
     }
 
     /// Writes the shard from the verified copy, syncs it and reads it back. Returns `false` if it has made way for an accept.

@@ -29,7 +29,7 @@ pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
                 details.stuck_partitions,
                 name_of(node)
             ),
-            "restore, delete or purge the objects that the findings of corruption name: until then these partitions still count on the replica that they are leaving. If that one is gone for good, run `holdfast cluster lost` for it",
+            "free space on it if it is full, or else restore, delete or purge the objects that the findings of corruption name: until then these partitions still count on the replica that they are leaving. If that one is gone for good, run `holdfast cluster lost` for it",
         ));
     }
     findings.extend(details.repair_holds.iter().map(|(zone, reason)| {

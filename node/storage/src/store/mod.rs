@@ -513,6 +513,11 @@ impl Store {
         *self.shared.room.borrow() != Room::Enough
     }
 
+    /// Makes it count as full while less than so many bytes are free beyond its reserve.
+    pub fn hold_back(&self, bytes: u64) {
+        self.shared.held_back.store(bytes, Ordering::Relaxed);
+    }
+
     /// Whether the disk, as it is now, has room for files beside the store's own.
     pub fn has_room_for_files(&self) -> bool {
         self.shared.look_for_room()

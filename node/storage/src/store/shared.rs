@@ -109,6 +109,8 @@ pub(super) struct Shared {
     pub(super) room: watch::Sender<Room>,
     /// Bytes that were given back within redb's file and not taken again.
     pub(super) given_back: AtomicU64,
+    /// What new objects must leave free beyond the reserve.
+    pub(super) held_back: AtomicU64,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) bodies: Bodies,
     pub(super) space: Mutex<Space>,
@@ -175,6 +177,7 @@ impl Shared {
             expected: Expected::default(),
             room: watch::Sender::new(Room::Enough),
             given_back: AtomicU64::new(given_back),
+            held_back: AtomicU64::new(0),
             disk: Arc::clone(&env.disk),
             bodies: Bodies::new(&env.disk, Arc::clone(&options.integrity_errors)),
             space: Mutex::default(),
@@ -220,6 +223,8 @@ impl Shared {
         let Ok(free) = self.disk.free() else { return true };
         let given_back = self.given_back.load(Ordering::Relaxed);
         let index_free = self.disk.index_disk().and_then(|index| index.free().ok());
+        let held_back = self.held_back.load(Ordering::Relaxed);
+        let is_short = held_back > 0 && free < self.reserve_bytes.saturating_add(held_back);
         let changed = self.room.send_if_modified(|room| {
             let before = *room;
             *room = match index_free {
@@ -230,6 +235,9 @@ impl Shared {
                     self.reserve_bytes,
                 )),
             };
+            if is_short {
+                *room = Room::Short.max(*room);
+            }
             match (before, *room) {
                 (Room::Enough, Room::Short | Room::Scarce) => {
                     tracing::warn!(

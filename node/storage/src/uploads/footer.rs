@@ -28,7 +28,7 @@ const FIXED_BYTES: usize = 8 + 4 + 4 + 4 + SUM_BYTES;
 const FOOTER_BYTES_MAX: usize = BUCKET_BYTES_MAX + 1 + KEY_BYTES_MAX + FIXED_BYTES;
 /// Between the copies: what damages a sector leaves one of them.
 const GAP_BYTES: usize = 4096;
-const END_BYTES_MAX: usize = 2 * FOOTER_BYTES_MAX + GAP_BYTES;
+pub(super) const END_BYTES_MAX: usize = 2 * FOOTER_BYTES_MAX + GAP_BYTES;
 
 /// Whose bytes they are, and how many.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -62,7 +62,7 @@ pub use footer::Footer;
 pub use forms::{BodyFiles, FileState, Kind};
 pub use join::Part;
 pub use piece::Piece;
-pub use shard_file::ProvedPiece;
+pub use shard_file::{ProvedPiece, shard_file_bytes};
 pub use verifier::Verifier;
 pub use walk::{Area, Links, Page, Walk};
 

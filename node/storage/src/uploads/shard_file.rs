@@ -10,6 +10,7 @@ use holdfast_core::hash_tree::{CHUNK_BYTES, Hash, HashTree};
 use holdfast_core::upload::Chunk;
 use node_env::DiskFile;
 
+use super::footer::END_BYTES_MAX;
 use super::piece::{HEADER_BYTES, Piece, parse_header};
 use super::{LargeBody, UploadError, unread};
 
@@ -33,6 +34,11 @@ pub(super) fn frame_at(code: Code, index: u64) -> u64 {
 pub(super) fn tree_at(code: Code, size: u64) -> u64 {
     let last = HashTree::new(size).chunks() - 1;
     frame_at(code, last) + frame_bytes(code, size - last * CHUNK_BYTES)
+}
+
+/// At most the length of a shard's file, for an object of `size` bytes.
+pub fn shard_file_bytes(code: Code, size: u64) -> u64 {
+    tree_at(code, size) + 32 * HashTree::new(size).hashes() + END_BYTES_MAX as u64
 }
 
 /// Returns how many bytes it has written.
