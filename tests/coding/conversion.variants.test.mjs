@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { assertPlanted, convert, plant, readable, secret, writeKeys } from "../encryption/folders.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { startServers } from "../harness/server.mjs";
-import { codingFlags, destroy, shardsOf, untilFiles, untilHealthy, Written } from "./cluster.mjs";
+import { codingFlags, destroy, shardsOf, startCoded, untilFiles, untilHealthy, Written } from "./cluster.mjs";
 
 test("a cluster converts in both directions over kills", async (t) => {
   const servers = await startServers(Scope.of(t), 6);
@@ -36,4 +37,19 @@ test("a cluster converts in both directions over kills", async (t) => {
   }
   await destroy(servers[5]);
   await written.assertReadable(server, "without a disk");
+});
+
+test("`folder encrypt` converts a disk's shards", async (t) => {
+  const scope = Scope.of(t);
+  writeKeys(scope, secret());
+  const servers = await startCoded(scope, "2+1");
+  const [converted, other, lost] = servers;
+  await plant(other);
+  await converted.stop();
+  await convert(converted);
+  assert.deepEqual(readable(converted.folder), []);
+  await converted.start();
+  await untilHealthy(servers);
+  await destroy(lost);
+  await assertPlanted(other);
 });

@@ -228,10 +228,15 @@ impl BlobRepair {
         (took, read)
     }
 
-    /// The same for what the file says of its owner. Answers whether that is known to be right now.
+    /// The same for what the file says of its owner and its slot. Answers whether that is known to be right now.
     pub async fn check_end(&self, body: &LargeBody) -> bool {
         let _claim = self.blobs.claim_of(body.upload).write_owned().await;
         if !self.blobs.names(body).await {
+            return false;
+        }
+        if self.lacks_own_file(body).await {
+            self.note_damage(body, 0, &UploadError::Absent);
+            self.damage.remains.notify_one();
             return false;
         }
         let checked = self.blobs.files.mend_end(body).await.map_err(|error| self.blobs.judged(error));

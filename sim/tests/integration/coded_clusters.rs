@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast::{Code, Condition, GetOptions, LayoutChange, NodeId};
+use holdfast::{Code, Condition, GetOptions, LayoutChange, MetadataChange, NodeId};
 use holdfast_proto::v1;
+use sim::client::BUCKET;
 use sim::{World, WorldOptions, scenario};
 
 const BYTES: usize = (2 << 20) + 1_000;
@@ -78,6 +79,118 @@ scenario!(shards_are_deleted_while_a_voter_is_away, coded("4+2", 6), |world| {
     settle(world, Files { copies: 0, shards: 0 });
 });
 
+scenario!(deleted_full_copies_do_not_await_shrinking, coded("2+1", 3), |world| {
+    world.wait_whole();
+    world.kill("n2");
+    world.run_for(Duration::from_secs(2));
+    put_now(world);
+    delete_all(world);
+    world.run_for(Duration::from_secs(100));
+    assert_eq!(files(world), Files { copies: 0, shards: 0 });
+    let details = status(world).nodes.into_iter().filter_map(|node| node.details);
+    assert_eq!(details.map(|it| it.unshrunk_bytes).sum::<u64>(), 0);
+});
+
+scenario!(edits_and_undeletes_in_an_outage_make_no_full_copies, coded("2+1", 3), |world| {
+    put_all(world);
+    world.kill("n2");
+    world.run_for(Duration::from_secs(2));
+    world.call("c0", async |client| {
+        let client = client.only("n0");
+        let edit = async |kind: &str| {
+            let change = MetadataChange::default().content_type(kind);
+            client.set_metadata(BUCKET, KEYS[0], change).await.unwrap();
+        };
+        let read = async || client.get(BUCKET, KEYS[0], GetOptions::default()).await.unwrap().body;
+        let body = read().await;
+        edit("a/plain").await;
+        client.configure_bucket(BUCKET, "versioning = true").await.unwrap();
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        for kind in ["a/first", "a/second"] {
+            edit(kind).await;
+            client.delete(BUCKET, KEYS[0], Default::default()).await.unwrap();
+            client.undelete(BUCKET, KEYS[0], Default::default()).await.unwrap();
+        }
+        assert!(read().await == body);
+    });
+    assert_eq!(files(world), Files { copies: 0, shards: 6 });
+});
+
+scenario!(
+    full_copies_leave_the_space_for_their_shards,
+    WorldOptions { reserve: 1 << 20, ..coded("2+1", 3) },
+    |world| {
+        world.wait_whole();
+        world.kill("n2");
+        for node in ["n0", "n1"] {
+            world.disk(node).set_capacity(Some(world.disk(node).used() + (14 << 20)));
+        }
+        world.run_for(Duration::from_secs(2));
+        let mut put = |key: String, bytes| {
+            world.run_for(Duration::from_secs(2));
+            world.call("c0", async move |client| client.put(&key, Condition::Always, bytes).await.is_ok())
+        };
+        assert!(put("large".to_owned(), 4 << 20) && put("other".to_owned(), 4 << 20));
+        let small = (0..40).take_while(|number| put(format!("small-{number}"), 200 << 10)).count();
+        assert!(small < 40, "the disks do not fill up");
+        world.restart("n2");
+        settle(world, Files { copies: 0, shards: 6 });
+    }
+);
+
+scenario!(
+    a_conversion_repairs_corrupt_copies_before_it_shrinks_the_intact_one,
+    WorldOptions { copy_rate: Some(1 << 19), ..uncoded(3) },
+    |world| {
+        world.wait_whole();
+        world.call("c0", async |client| client.put(KEYS[0], Condition::Always, 2 * BYTES).await.unwrap());
+        world.run_for(Duration::from_secs(20));
+        for node in ["n1", "n2"] {
+            for path in world.disk(node).upload_files().into_values() {
+                world.disk(node).edit(&path, |bytes| bytes[2 * BYTES - 500] ^= 1);
+            }
+        }
+        change(world, LayoutChange::default(), Some("2+1")).unwrap();
+        let limit = world.now() + SETTLES_WITHIN;
+        while files(world).shards == 0 && world.now() < limit {
+            world.run_for(Duration::from_millis(100));
+        }
+        assert_eq!(world.lacking_bytes(), None);
+        settle(world, Files { copies: 0, shards: 3 });
+    }
+);
+
+scenario!(a_delete_that_is_never_chosen_removes_no_shard, coded("2+1", 3), |world| {
+    put_all(world);
+    let layout = world.layout().unwrap();
+    let partition = holdfast_core::ids::ObjectName::new(BUCKET, KEYS[0]).unwrap().partition();
+    let [leader, other] = [0, 1].map(|at| world.node_of(layout.partition(partition).replicas[at]).unwrap());
+    let version_on = |world: &World, node: &str| {
+        world.records_on(node, &[KEYS[0].to_owned()]).unwrap().into_values().next()
+    };
+    world.nodes().iter().filter(|node| **node != leader).for_each(|node| world.cut(&leader, node));
+    let asked = leader.clone();
+    world.call("c0", async move |client| {
+        let client = client.only(&asked);
+        client.use_endpoints_only();
+        client.delete(BUCKET, KEYS[0], Default::default()).await.unwrap_err();
+    });
+    assert_ne!(version_on(world, &leader), version_on(world, &other), "the leader has not stored the delete");
+    world.run_for(Duration::from_secs(100));
+    assert_eq!(files(world), Files { copies: 0, shards: 6 });
+});
+
+scenario!(a_scrub_replaces_the_shard_of_another_slot, coded("3+2", 5), |world| {
+    put_all(world);
+    world.run_for(Duration::from_secs(20));
+    for (name, path) in world.disk("n0").upload_files() {
+        let other = world.disk("n1").durable(&world.disk("n1").upload_path(&name)).unwrap();
+        world.disk("n0").edit(&path, |bytes| bytes.copy_from_slice(&other));
+    }
+    scrub(world);
+    assert_eq!(world.lacking_bytes(), None);
+});
+
 scenario!(a_scrub_restores_missing_and_corrupt_shards, coded("4+2", 6), |world| {
     put_all(world);
     world.run_for(Duration::from_secs(20));
@@ -91,12 +204,7 @@ scenario!(a_scrub_restores_missing_and_corrupt_shards, coded("4+2", 6), |world| 
         });
     }
     assert!(world.lacking_bytes().is_some());
-    world.call("c0", async |client| {
-        let scrub = client.raw().scrub();
-        while !scrub.ask().await.unwrap().is_sound {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
-    });
+    scrub(world);
     settle(world, Files { copies: 0, shards: 12 });
 });
 
@@ -173,9 +281,8 @@ scenario!(a_loss_beyond_the_code_is_counted_and_deletes_no_shard, coded("3+2", 5
     assert_eq!((plan.undecodable, plan.undecodable_bytes.div_ceil(1 << 19) / 2), (1024, 4));
     world.run_for(SETTLES_WITHIN);
     assert_eq!(files(world).shards, 10);
-    let read = world.call("c0", async |client| {
-        client.only("n0").get(sim::client::BUCKET, KEYS[0], GetOptions::default()).await
-    });
+    let read =
+        world.call("c0", async |client| client.only("n0").get(BUCKET, KEYS[0], GetOptions::default()).await);
     assert_eq!(read.unwrap_err().code(), &Code::Integrity);
     assert!(status(world).partitions.unwrap().whole < 1024);
     delete_all(world);
@@ -225,6 +332,16 @@ fn read_all(world: &mut World) {
     for key in KEYS {
         world.call("c0", async move |client| client.get(key).await.unwrap().unwrap());
     }
+}
+
+/// Returns once it has found everything sound.
+fn scrub(world: &mut World) {
+    world.call("c0", async |client| {
+        let scrub = client.raw().scrub();
+        while !scrub.ask().await.unwrap().is_sound {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    });
 }
 
 fn delete_all(world: &mut World) {

@@ -13,7 +13,7 @@ use holdfast_core::sometimes;
 use node_cluster::ClusterView;
 use node_env::Workers;
 use node_storage::store::{Store, StoreError};
-use node_storage::uploads::FileState;
+use node_storage::uploads::{FileState, UploadError};
 use node_storage::{LargeBody, name_of};
 use tokio::time::{Instant, sleep};
 
@@ -82,10 +82,9 @@ impl Coder {
             let Ok(page) = self.page(&partitions, after).await else {
                 return Lag { partitions: &lag.partitions | &partitions, ..lag };
             };
-            let covered = page
-                .bodies
-                .into_iter()
-                .map(|body| async move { (body.name.partition(), self.cover(&body).await) });
+            let covered = page.bodies.into_iter().map(|body| async move {
+                (body.name.partition(), self.cover(&body).await && self.verify(view, &body).await)
+            });
             let covered: Vec<_> =
                 stream::iter(Vec::from_iter(covered)).buffer_unordered(BODIES_AT_ONCE).collect().await;
             let failed =
@@ -120,6 +119,7 @@ impl Coder {
             return;
         }
         self.blobs().files.expect_shards();
+        self.blobs().backlog.set_code(view.layout.code);
         let is_converting = |partition: &Partition| {
             let place = view.layout.partition(*partition);
             place.coding == Coding::Converting && place.goal().contains(&self.holder.sealer.cluster.me)
@@ -237,6 +237,24 @@ impl Coder {
         // The space of a shard is needed for the next full copy.
         if files == Files::Excess && !(replica.position().is_none() && self.reduce(replica, body).await) {
             blobs.backlog.add(body.upload, &body.name, body.size);
+        }
+        true
+    }
+
+    /// Reads a full copy before its partition gets slots, and repairs it. Another replica may otherwise shrink the last intact one.
+    /// Returns whether each chunk is intact or known to be corrupt, which forbids that.
+    async fn verify(&self, view: &ClusterView, body: &LargeBody) -> bool {
+        let place = view.layout.partition(body.name.partition());
+        if place.coding != Coding::Converting || place.next.is_some() || view.layout.code.is_none() {
+            return true;
+        }
+        for index in 0..body.shape().chunks() {
+            self.holder.sealer.pace_copy(body, index).await;
+            match self.repair.check_chunk(body, index).await.1 {
+                Ok(()) | Err(UploadError::Damaged(_)) => {}
+                Err(UploadError::Absent) => break,
+                Err(_) => return false,
+            }
         }
         true
     }

@@ -195,7 +195,9 @@ impl Run<'_> {
             self.on_read(Amount::chunk(bytes.end - bytes.start), took).await?;
         }
         let scrub = self.scrub()?;
-        Some(scrub.blob_repair.check_end(body).await && is_sound || scrub.blob_repair.is_replaced(body).await)
+        is_sound &= scrub.blob_repair.check_end(body).await;
+        scrub.scrubber.coder.review(body).await;
+        Some(is_sound || scrub.blob_repair.is_replaced(body).await)
     }
 
     /// Until they are all sound.
