@@ -75,7 +75,7 @@ impl Oracles {
     /// The keys of which no tombstone may be left, although they were written.
     pub fn purged_keys(&self) -> BTreeSet<String> {
         let state = self.0.lock();
-        let purged = state.keys.iter().filter(|(_, key)| key.is_purged());
+        let purged = state.keys.iter().filter(|(name, key)| key.is_purged() && !name.bucket.is_shadow());
         purged.map(|(name, _)| name.key.as_str().to_owned()).collect()
     }
 

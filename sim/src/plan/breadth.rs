@@ -107,6 +107,8 @@ impl Breadth {
                 !matches!(op.verb, Verb::PutStream | Verb::GetStream) && !op.is_large() && random.one_in(3)
             });
         }
+        // A mirror refuses to copy from a cluster with secrets to one that enforces no access.
+        let may_mirror = plan.enforced || !plan.secured;
         let counts = [
             (Verb::Watch, if has_watchers { 2 + random.below(4) } else { 0 }),
             (Verb::Multipart, if self.has_uploads { 2 + random.below(4) } else { 0 }),
@@ -115,7 +117,11 @@ impl Breadth {
             (Verb::Undo, if self.has_versions { 40 + random.below(80) } else { 0 }),
             (
                 Verb::Mirror,
-                if self.has_versions { self.random.fork("mirror").pick(&[0, 0, 1, 4]) } else { 0 },
+                if self.has_versions && may_mirror {
+                    self.random.fork("mirror").pick(&[0, 0, 1, 4])
+                } else {
+                    0
+                },
             ),
         ];
         for (verb, count) in counts {
