@@ -10,7 +10,8 @@ import { startServers } from "../harness/server.mjs";
 import { codingFlags, destroy, shardsOf, startCoded, untilFiles, untilHealthy, Written } from "./cluster.mjs";
 
 test("a cluster converts in both directions over kills", async (t) => {
-  const servers = await startServers(Scope.of(t), 6);
+  // A file that a kill has left without a record stays for as long as an abandoned upload.
+  const servers = await startServers(Scope.of(t), 6, { flags: ["--registry-dir=registry", "--upload-expiry-s=20"] });
   const [server] = servers;
   const written = new Written();
   await written.add(server, "replicated", 20);
