@@ -164,7 +164,10 @@ impl Acceptor {
             }
             on_done(answer);
         };
-        if !may_displace(name, record) {
+        // A large body may take hours to copy. What its record displaces is set aside afterwards.
+        if !may_displace(name, record)
+            || record.object().is_some_and(|object| object.body().upload().is_some())
+        {
             return self.store_with_body(op, on_done);
         }
         let this = self.clone();
@@ -225,6 +228,9 @@ impl Acceptor {
                     "this replica does not have the object's data yet",
                 )));
             };
+            if may_displace(&register, &record) {
+                Box::pin(this.blobs.displaced.set_aside(&register, ballot, &record)).await;
+            }
             let answer = this.store.apply(op).await;
             // A newer one may have taken its place before it came.
             let is_past = matches!(answer, Ok(ReplicaAnswer::Stored | ReplicaAnswer::Superseded(_)));

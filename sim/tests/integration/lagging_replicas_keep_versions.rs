@@ -112,6 +112,27 @@ scenario!(
     }
 );
 
+scenario!(
+    a_small_version_survives_the_slow_copy_of_its_successor,
+    WorldOptions { copy_rate: Some(1 << 18), ..options() },
+    |world| {
+        world.wait_whole();
+        put(world, SMALL_BYTES);
+        world.wait_whole();
+        world.kill("n1");
+        configure(world, "versioning = true");
+        put_on_n0(world, 1, 12 << 20);
+        // They fill the page of the key's record, so that its side register is copied only afterwards.
+        world.call("c0", async |client| {
+            let client = client.only("n0");
+            for number in 0..1_100 {
+                client.put("work", &number.to_string(), "tiny", PutOptions::default()).await.unwrap();
+            }
+        });
+        restart_with_the_last_copy(world, "null".to_owned(), SMALL_BYTES);
+    }
+);
+
 scenario!(a_replica_that_keeps_up_sets_nothing_aside, options(), |world| {
     put_version(world, SMALL_BYTES);
     for missed in [Missed::Overwrite, Missed::Delete, Missed::Undelete] {
@@ -168,6 +189,11 @@ fn get_a_side_register_first(world: &mut World, bytes: usize) {
     let newer = put_on_n0(world, 1, 8 << 20);
     copy_only_the_side_registers(world);
     purge(world, newer);
+    restart_with_the_last_copy(world, id, bytes);
+}
+
+/// Begins while n1 is down. It catches up undisturbed.
+fn restart_with_the_last_copy(world: &mut World, id: String, bytes: usize) {
     world.run_for(Duration::from_secs(30));
     world.ask_to_stop("n2");
     world.ask_to_stop("n0");
