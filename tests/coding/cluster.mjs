@@ -48,7 +48,7 @@ export class Written {
 
 export function filesOf(servers) {
   const paths = servers.flatMap(({ folder }) => uploadFiles(folder));
-  const shards = paths.filter((path) => path.endsWith("-shard"));
+  const shards = paths.filter((path) => /-shard(\.joined)?$/.test(path));
   return { shards: shards.length, copies: paths.length - shards.length };
 }
 

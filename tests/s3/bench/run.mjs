@@ -20,6 +20,7 @@ const bench = Benchmark.fromCommandLine({
   options: {
     stores: { type: "text", choices: Object.keys(STORES), multiple: true, help: "The stores to measure (default: all that apply)" },
     nodes: { type: "count", choices: [1, 3], default: 3, help: "Processes of each store" },
+    coding: { type: "text", choices: ["4+2", "3+2", "2+1"], help: "The erasure code of Holdfast and MinIO, with one disk for each shard" },
     baseline: { type: "file", help: "Compare with this binary in place of other stores, and mark figures that are over 10 % worse" },
     bench: { type: "file", default: releaseBuildOf("holdfast-bench"), help: "The load generator" },
     load: { type: "text", multiple: true, positional: true, help: "An argument of `holdfast-bench s3`, as in `-- --only put-1k --seconds 2`" },
@@ -50,7 +51,7 @@ async function measure(store, round) {
   const flags = [];
   for (const { name, binary } of inOrderOfRound(targets, round)) {
     scopes.unshift(new Scope());
-    const { id, secret, urls, pids } = await STORES[store](scopes[0], binary, options.nodes);
+    const { id, secret, urls, pids } = await STORES[store](scopes[0], { ...options, binary });
     flags.push(`--target=${name},${store === "native" ? "" : id},${secret},${urls}`, `--processes=${name},${pids}`);
   }
   const load = scopes[0].spawn("bench", options.bench, ["s3", "--json", ...flags, ...loadFlags]);
@@ -60,9 +61,9 @@ async function measure(store, round) {
   return JSON.parse(load.stdout);
 }
 
-function applicableStores({ baseline, nodes }) {
+function applicableStores({ baseline, nodes, coding }) {
   if (baseline) return HOLDFAST_STORES;
-  return nodes === 1 ? [...HOLDFAST_STORES, "minio"] : Object.keys(STORES);
+  return nodes === 1 || coding ? [...HOLDFAST_STORES, "minio"] : Object.keys(STORES);
 }
 
 function storesOf(options) {
@@ -71,9 +72,11 @@ function storesOf(options) {
 
 /** Finds mistakes before the first store has run for minutes. */
 function check(options) {
+  if (options.coding && options.nodes === 1) throw new UsageError("--coding needs --nodes 3");
   const applicable = applicableStores(options);
+  const restriction = options.baseline ? "--baseline" : options.coding ? "--coding" : "--nodes 1";
   for (const store of storesOf(options)) {
-    if (!applicable.includes(store)) throw new UsageError(`with ${options.baseline ? "--baseline" : "--nodes 1"}, --stores takes some of ${applicable}`);
+    if (!applicable.includes(store)) throw new UsageError(`with ${restriction}, --stores takes some of ${applicable}`);
     const program = PEER_PROGRAMS[store];
     if (program && spawnSync("sh", ["-c", `command -v ${program}`]).status !== 0) throw new UsageError(`the store ${store} needs \`${program}\` on PATH`);
   }

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { CreateBucketCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
 
+import { codingFlags, shardsOf } from "../../coding/cluster.mjs";
 import { Cli } from "../../harness/cli.mjs";
 import { StorageNode } from "../../harness/cluster.mjs";
 import { freePort } from "../../harness/ports.mjs";
@@ -25,19 +26,30 @@ const MINIO_SETTLE_MS = 20_000;
 const hex = (bytes) => randomBytes(bytes).toString("hex");
 const freeAddress = async () => `${HOST}:${await freePort()}`;
 
+/** Each process has one disk. If a code has more shards than that, the further disks go to the processes in turn. */
+function disksOf(name, coding) {
+  const disks = Array.from({ length: coding ? shardsOf(coding) : NODES.length }, (_, at) => at);
+  const own = disks.filter((at) => NODES[at % NODES.length] === name);
+  return own.map((_, number) => (number === 0 ? name : `${name}-disk-${number + 1}`));
+}
+
 /** Secured nodes with peer TLS. */
-export async function holdfast(scope, binary, count) {
+export async function holdfast(scope, { binary, nodes, coding }) {
   await run(scope, binary, "init", "keys");
   const [urls, programs] = [[], []];
-  const registry = count > 1 ? ["--registry-dir=registry"] : [];
-  for (const name of NODES.slice(0, count)) {
-    const node = await StorageNode.create(scope, name, [...registry, "--secrets-file=keys/secrets.toml"]);
+  const flags = [...(nodes > 1 ? ["--registry-dir=registry"] : []), ...(coding ? codingFlags(coding) : []), "--secrets-file=keys/secrets.toml"];
+  for (const name of NODES.slice(0, nodes)) {
+    const further = disksOf(name, coding).slice(1);
+    const diskFlags = further.flatMap((disk) => [`--data-dir=${join(scope.folder, disk)}`, "--allow-shared-device", `--state-dir=${name}-state`]);
+    const node = await StorageNode.create(scope, name, [...flags, ...diskFlags]);
+    // A further disk listens on the next peer port, which is also the next one to be handed out.
+    if (further.length > 0) await freePort();
     urls.push(node.url);
     programs.push(node.spawn(binary));
   }
   await Promise.all(programs.map((program, at) => untilServing(program, `${urls[at]}/readyz`)));
   const cli = new Cli(scope, binary, urls[0], ["--token-file=keys/admin.key"]);
-  await cli.run("cluster", "wait", `--nodes=${count}`);
+  await cli.run("cluster", "wait", `--nodes=${coding ? shardsOf(coding) : nodes}`);
   const { stdout, stderr } = await cli.attempt("key", "create", "bench", "--role=admin");
   return withBucket({ id: stderr.match(/created key (\S+);/)[1], secret: stdout.trim(), urls }, programs);
 }
@@ -105,17 +117,18 @@ export async function seaweedfs(scope) {
   return withBucket(store, programs);
 }
 
-/** One folder for each process. Three code an object as two data shards and one parity shard. */
-export async function minio(scope, _binary, count) {
+/** Three processes use 2+1, unless `coding` names another code. */
+export async function minio(scope, { nodes, coding }) {
   const [id, secret, urls] = [hex(8), hex(16), []];
-  while (urls.length < count) urls.push(`http://${MINIO_HOST}:${await freePort()}`);
+  while (urls.length < nodes) urls.push(`http://${MINIO_HOST}:${await freePort()}`);
   // MINIO_CI_CD lets it use folders on the root disk.
   const variables = { MINIO_ROOT_USER: id, MINIO_ROOT_PASSWORD: secret, MINIO_BROWSER: "off", MINIO_UPDATE: "off", MINIO_CI_CD: "1" };
-  const drives = urls.map((url, at) => (count > 1 ? url : "") + join(scope.folder, NODES[at]));
+  if (coding) variables.MINIO_STORAGE_CLASS_STANDARD = `EC:${coding.split("+")[1]}`;
+  const drives = urls.flatMap((url, at) => disksOf(NODES[at], coding).map((disk) => (nodes > 1 ? url : "") + join(scope.folder, disk)));
   const start = (url, at) => scope.spawn(NODES[at], "minio", ["server", "--quiet", `--address=${new URL(url).host}`, "--certs-dir=certs", ...drives], variables);
   const store = await withBucket({ id, secret, urls }, urls.map(start));
   // It takes puts before every process has all drives.
-  if (count > 1) await sleep(MINIO_SETTLE_MS);
+  if (nodes > 1) await sleep(MINIO_SETTLE_MS);
   return store;
 }
 
