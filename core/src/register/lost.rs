@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{NodeId, Partition};
 use crate::partition_set::PartitionSet;
+use crate::placement::PartitionLayout;
 use crate::register::digest::Digest;
 use crate::term::{Ballot, ConfigVersion, Term};
 
@@ -153,6 +154,14 @@ impl Lost {
 /// remember its vote.
 pub fn enough(others: usize, replicas: usize) -> bool {
     others + replicas / 2 + 1 > replicas
+}
+
+/// Whether a replica that has lost its promise must hear that of `voter`, who may be a candidate that counts on it.
+///
+/// A newcomer need not hear a leaver, which may be the dead disk that it replaces. Any two quorums of a move share an old replica,
+/// so they do not depend on the newcomer's promise, and no leaver is a candidate after the move.
+pub fn must_hear(place: &PartitionLayout, me: NodeId, voter: NodeId) -> bool {
+    voter != me && (place.replicas.contains(&me) || place.goal().contains(&voter))
 }
 
 #[cfg(test)]

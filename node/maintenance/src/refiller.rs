@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::register::lost::{Gap, Lost, enough};
+use holdfast_core::register::lost::{Gap, Lost, enough, must_hear};
 use holdfast_core::sometimes;
 use holdfast_core::term::{ConfigVersion, Term};
 use holdfast_proto::v1;
@@ -238,14 +238,13 @@ impl Refiller {
         let can_be = can_be.into_iter().filter(|one| is_enough(one, &|node| has_told(node, one)));
         let can_be: Vec<_> = can_be.collect();
         // Where the own promise is lost, the others' tell below which term it was: not the one that they are about to
-        // give. It takes all of them, since a candidate may still count on it.
+        // give.
         for partition in can_be.iter().filter(|one| !lost.votes(**one)) {
-            let mut voters = view.quorum(*partition).voters().iter();
+            let place = view.layout.partition(*partition);
+            let voters = view.quorum(*partition).voters().iter();
+            let mut needed = voters.filter(|node| must_hear(place, self.cluster.me, **node));
             let is_known = progress.heard.contains_key(partition);
-            if !is_known
-                && (self.accepts_loss()
-                    || voters.all(|node| *node == self.cluster.me || has_told(node, partition)))
-            {
+            if !is_known && (self.accepts_loss() || needed.all(|node| has_told(node, partition))) {
                 let promised = told.values().filter_map(|promised| promised.get(partition));
                 let highest = promised.map(|promise| promise.term).max();
                 progress.heard.insert(*partition, highest.unwrap_or(Term::ZERO));
