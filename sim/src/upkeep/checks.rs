@@ -57,9 +57,7 @@ impl Upkeep<'_> {
 
     /// A machine's maintenance keeps a second one from stopping, until it is called off.
     pub(super) fn end_maintenance(&mut self) -> Checked {
-        let at = self.random.index(self.machines.len());
-        let first = self.machines[at].clone();
-        let second = self.machines[(at + 1) % self.machines.len()].clone();
+        let [first, second] = self.two_that_share(<[String]>::to_vec);
         self.expect_yes(Question::Maintenance, &first)?;
         let job = self.begin(Question::Maintenance, &second, PATIENCE);
         ensure(self.world.wait(job).is_err(), "stop", || format!("{first:?} and {second:?} may both stop"))?;

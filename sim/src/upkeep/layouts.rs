@@ -141,9 +141,7 @@ impl Upkeep<'_> {
 
     /// Declares two disks of different machines lost. The third replica was in sync, so every write must survive, but for coded bodies.
     pub(super) fn lose_majority(&mut self) -> Checked {
-        let first = self.random.index(self.machines.len());
-        let disks =
-            [first, (first + 1) % self.machines.len()].map(|machine| self.machines[machine][0].clone());
+        let disks = self.two_that_share(|machine| machine[..1].to_vec()).concat();
         let lost = LayoutChange { lost: self.ids(&disks), ..LayoutChange::default() };
         let mut undecodable = Vec::from_iter(self.acknowledged.keys().cloned());
         undecodable.retain(|key| {

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast::{Condition, Version};
+use holdfast_core::ids::Partition;
 use tokio::time::timeout;
 
 use crate::plan::Plan;
@@ -226,6 +227,22 @@ impl Upkeep<'_> {
 
     fn any_machine(&mut self) -> Vec<String> {
         self.random.pick(&self.machines)
+    }
+
+    /// Takes some disks of each of two machines, so that both have a replica of one partition. A large machine can keep two small ones apart.
+    fn two_that_share(&mut self, disks_of: impl Fn(&[String]) -> Vec<String>) -> [Vec<String>; 2] {
+        let count = self.machines.len();
+        let first = self.random.index(count);
+        let layout = self.layout();
+        let shares = |pair: &[Vec<String>; 2]| {
+            let sides = pair.each_ref().map(|nodes| self.ids(nodes));
+            Partition::all().any(|partition| {
+                let replicas = &layout.partition(partition).replicas;
+                sides.iter().all(|ids| ids.iter().any(|id| replicas.contains(id)))
+            })
+        };
+        let pair = |at: usize| [at, at + 1].map(|machine| disks_of(&self.machines[machine % count]));
+        (first..first + count).map(pair).find(shares).unwrap_or_else(|| pair(first))
     }
 
     fn machine_or_disk(&mut self) -> Vec<String> {
