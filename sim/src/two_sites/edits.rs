@@ -156,7 +156,7 @@ impl Editor<'_> {
         }
         let links = self.site.admin.all_shares(bucket, "").await.map_err(unexpected)?;
         let grants = self.site.admin.grants(bucket, "").await.map_err(unexpected)?;
-        made(self.site.admin.delete_bucket(bucket).await)?;
+        self.site.has_own_bucket |= made(self.site.admin.delete_bucket(bucket).await)?.is_some();
         let ids = links.into_iter().map(|link| link.id).chain(grants.into_iter().map(|grant| grant.id));
         for right in ids
             .map(|id| Right::new(id, "shared"))

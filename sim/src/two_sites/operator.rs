@@ -103,8 +103,7 @@ impl History {
                 self.check_preview(&preview.output(), &ran.output)?;
                 self.check_listed(&before, &after, &ran.output, listed)?;
                 if !is_partial {
-                    self.check_verdict(verdict, &after).await?;
-                    ran.verdict = Some(verdict);
+                    ran.verdict = Some(self.check_verdict(verdict, &before, &after).await?);
                 }
             }
             Ok(Err(error)) => {
@@ -175,18 +174,39 @@ impl History {
         Ok(())
     }
 
-    async fn check_verdict(&mut self, verdict: Verdict, copies: &[Stored]) -> Checked {
+    /// Returns the verdict on the whole sites. A mirror leaves alone a bucket that the target has created and the source lacks.
+    async fn check_verdict(
+        &mut self,
+        verdict: Verdict,
+        before: &[Stored],
+        copies: &[Stored],
+    ) -> Checked<Verdict> {
         if verdict == Verdict::Incomplete {
-            return Ok(());
+            return Ok(verdict);
         }
         let [source, target] = &mut self.sites;
         let originals = source.objects().await?;
+        let is_outside = target.has_own_bucket
+            && source.deleted_buckets().await?.contains(&BUCKETS[0])
+            && !target.standbys().await?.iter().any(|name| name == BUCKETS[0])
+            && !target.deleted_buckets().await?.contains(&BUCKETS[0]);
+        if is_outside {
+            let own = before.iter().filter(|stored| stored.bucket == BUCKETS[0]);
+            ensure(own.chain(&originals).eq(copies), "equal", || {
+                format!("{source} has {originals:?}, and {target} had {before:?} and has {copies:?}")
+            })?;
+            return Ok(Verdict::UpToDate);
+        }
         ensure(originals == copies, "equal", || {
             format!("{source} has {originals:?}, and {target} has {copies:?}")
         })?;
         self.record.cross(&source.known, &mut target.known);
+        if !source.deleted_buckets().await?.contains(&BUCKETS[0]) {
+            source.has_own_bucket = false;
+            target.has_own_bucket = false;
+        }
         fire(if verdict == Verdict::Equal { "sites-equal" } else { "sites-own-change-kept" }, 1);
-        Ok(())
+        Ok(verdict)
     }
 
     pub(super) async fn check_losses(

@@ -30,6 +30,8 @@ pub(super) struct Site {
     pub(super) known: Known,
     /// The bodies that users have replaced or deleted, here or at a site that this one has followed.
     pub(super) released: BTreeSet<[u8; 32]>,
+    /// This site has deleted the plain bucket since it last crossed. One that it creates under that name is not the other site's.
+    pub(super) has_own_bucket: bool,
 }
 
 pub(super) struct Snapshot {
@@ -37,6 +39,7 @@ pub(super) struct Snapshot {
     disks: Archive,
     known: Known,
     released: BTreeSet<[u8; 32]>,
+    has_own_bucket: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -78,6 +81,7 @@ impl Site {
             admin,
             known: Known::new(),
             released: BTreeSet::new(),
+            has_own_bucket: false,
         };
         site.wait_until_ready(world);
         site
@@ -91,6 +95,7 @@ impl Site {
             disks,
             known: self.known.clone(),
             released: self.released.clone(),
+            has_own_bucket: self.has_own_bucket,
         }
     }
 
@@ -98,6 +103,7 @@ impl Site {
         world.roll_back(&self.nodes, &snapshot.disks);
         self.known.clone_from(&snapshot.known);
         self.released.clone_from(&snapshot.released);
+        self.has_own_bucket = snapshot.has_own_bucket;
         self.wait_until_ready(world);
     }
 
