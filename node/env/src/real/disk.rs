@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use rustix::buffer::spare_capacity;
-use rustix::fs::SeekFrom;
+use rustix::fs::{Mode, OFlags, SeekFrom};
 use rustix::io::Errno;
 
 use crate::{Disk, DiskFile, Entries};
@@ -22,7 +22,7 @@ const INODES_MIN: u64 = 32;
 pub struct RealDisk {
     root: PathBuf,
     location: (u64, u64),
-    _pin: Option<File>,
+    pin: Option<File>,
 }
 
 impl RealDisk {
@@ -33,14 +33,14 @@ impl RealDisk {
         let boot_id =
             fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().replace('-', "");
         let machine = u128::from_str_radix(boot_id.trim(), 16).unwrap_or(0) as u64;
-        Ok(Self { location: (machine, fs::metadata(&root)?.dev()), root, _pin: None })
+        Ok(Self { location: (machine, fs::metadata(&root)?.dev()), root, pin: None })
     }
 
     /// The same folder, also after another disk is mounted over its path: a write that hung must not resume on the new one.
     pub fn pinned(self) -> io::Result<Self> {
         let pin = File::open(&self.root)?;
         let root = PathBuf::from(format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&pin)));
-        Ok(if root.exists() { Self { root, _pin: Some(pin), ..self } } else { self })
+        Ok(if root.exists() { Self { root, pin: Some(pin), ..self } } else { self })
     }
 
     /// The place of a relative path; refuses one that would leave the folder.
@@ -58,13 +58,15 @@ impl RealDisk {
 
 impl Disk for RealDisk {
     fn open(&self, path: &str, create: bool) -> io::Result<Box<dyn DiskFile>> {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(create)
-            .truncate(false)
-            .open(self.place(path)?)?;
-        Ok(Box::new(RealFile(file)))
+        let place = self.place(path)?;
+        let flags = OFlags::RDWR | OFlags::CLOEXEC | if create { OFlags::CREATE } else { OFlags::empty() };
+        let mode = Mode::from_raw_mode(0o666);
+        let open = || match &self.pin {
+            // The way through /proc takes longer than the rest of a lookup.
+            Some(pin) => rustix::fs::openat(pin, path, flags, mode),
+            None => rustix::fs::open(&place, flags, mode),
+        };
+        Ok(Box::new(RealFile(rustix::io::retry_on_intr(open)?.into())))
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
@@ -184,7 +186,7 @@ pub fn is_rotating(folder: &Path) -> bool {
 
 /// From now on this process creates folders with mode 700 and files with 600.
 pub fn create_private_files() {
-    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
 }
 
 /// A warning if every local user can enter a folder that holds objects.
