@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::error::{Error, Invalid};
+use holdfast_core::coding::Position;
+use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::hash_tree::Hash;
 use holdfast_core::ids::{ObjectName, UploadId};
@@ -14,12 +15,15 @@ use holdfast_core::versions::Versions;
 use holdfast_proto::v1;
 use node_env::tasks;
 use node_storage::LargeBody;
-use node_storage::uploads::{Part, UploadError};
+use node_storage::uploads::{Kind, Part, ShardJoin, UploadError};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::SEALED_FOR;
+use crate::coding::holder::Holder;
+use crate::coding::leaves::leaves_of;
+use crate::coding::replica_of;
 use crate::repair::BlobRepair;
 use crate::sealer::Sealer;
 
@@ -28,6 +32,7 @@ const ANSWER_WITHIN_MS: Limit = Limit::new("milliseconds until a join reports", 
 
 pub(crate) struct Joiner {
     sealer: Arc<Sealer>,
+    holder: Arc<Holder>,
     repair: Arc<BlobRepair>,
     running: Mutex<BTreeMap<UploadId, Outcome>>,
 }
@@ -35,20 +40,21 @@ pub(crate) struct Joiner {
 type Outcome = watch::Receiver<Option<Result<Hash, Error>>>;
 
 impl Joiner {
-    pub(crate) fn new(sealer: Arc<Sealer>, repair: Arc<BlobRepair>) -> Self {
-        Self { sealer, repair, running: Mutex::default() }
+    pub(crate) fn new(holder: Arc<Holder>, repair: Arc<BlobRepair>) -> Self {
+        Self { sealer: holder.sealer.clone(), holder, repair, running: Mutex::default() }
     }
 
     /// Begins the join unless it is under way, and waits a moment for its end.
     pub(crate) async fn on_join(self: &Arc<Self>, asked: v1::Join) -> Result<v1::JoinReply, Error> {
         let (name, id) = (ObjectName::new(&asked.bucket, &asked.key)?, UploadId::from_slice(&asked.upload)?);
-        let parts = asked.parts.into_iter().map(part_from_wire).collect::<Result<_, _>>()?;
+        let parts = asked.parts.into_iter().map(part_from_wire).collect::<Result<Vec<_>, _>>()?;
+        let position = asked.as_shard.then(|| self.position_for(&name, &parts)).transpose()?;
         // The folder's level keeps out the releases that cannot read a joined upload.
         self.sealer.cluster.peers.identity.gate.raise(FeatureLevel::PINS);
         let begin = || {
             let (this, (sender, outcome)) = (self.clone(), watch::channel(None));
             tasks::spawn(async move {
-                let joined = this.join(&name, id, parts).await;
+                let joined = this.join(&name, id, parts, position).await;
                 this.running.lock().remove(&id);
                 sender.send_replace(Some(joined.map_err(|error| this.sealer.blobs.judged(error))));
             });
@@ -61,42 +67,72 @@ impl Joiner {
         Ok(v1::JoinReply { hash: hash.into(), steps: self.sealer.blobs.files.steps() })
     }
 
-    async fn join(&self, name: &ObjectName, id: UploadId, parts: Vec<Part>) -> Result<Hash, UploadError> {
+    fn position_for(&self, name: &ObjectName, parts: &[Part]) -> Result<Position, Error> {
+        if !ShardJoin::suits(parts) {
+            return Err(Invalid::new("only parts of whole chunks can be joined as shards").into());
+        }
+        let position =
+            replica_of(&self.sealer.cluster, name.partition()).and_then(|replica| replica.position());
+        position.ok_or(Error::new(Code::Unavailable, "this node has no slot in the key's partition"))
+    }
+
+    /// Makes the shard at `position`, or else the full copy.
+    async fn join(
+        &self,
+        name: &ObjectName,
+        id: UploadId,
+        parts: Vec<Part>,
+        position: Option<Position>,
+    ) -> Result<Hash, UploadError> {
         let blobs = &self.sealer.blobs;
         // A seal waits for this, and so does not fetch the chunks.
         let _claim = blobs.claim_of(id).write_owned().await;
-        let is_there = blobs.files.footer(id).await.is_ok();
-        if is_there && let Ok(Some(body)) = blobs.named(name, id).await {
+        if blobs.files.footer(id).await.is_ok()
+            && let Ok(Some(body)) = blobs.named(name, id).await
+        {
             return Ok(body.hash);
-        }
-        if !is_there && self.sealer.store.is_full() {
-            return Err(UploadError::DiskFull);
-        }
-        if !is_there && self.replaces_sole_copy(name).await {
-            for part in &parts {
-                if let Part::Sealed(body) = part {
-                    blobs.files.forget_part_hashes(body.upload);
-                }
-            }
         }
         let mut unnamed = Vec::new();
         let joined = async {
-            // This replica may have missed a part, or still be sealing it.
-            for part in &parts {
-                if let Part::Sealed(body) = part
-                    && !is_there
-                    && !blobs.is_named_by(&body.name, body).await
-                {
-                    let _claim = blobs.claim_of(body.upload).write_owned().await;
-                    unnamed.push(body.upload);
-                    self.sealer.hold(body, false).await?;
+            if let Some(body) = blobs.files.find_joined(name, id, &parts, Kind::of(position)).await? {
+                return Ok(body);
+            }
+            if self.sealer.store.is_full() {
+                return Err(UploadError::DiskFull);
+            }
+            if self.replaces_sole_copy(name).await {
+                for part in &parts {
+                    if let Part::Sealed(body) = part {
+                        blobs.files.forget_part_hashes(body.upload);
+                    }
                 }
             }
-            match blobs.files.join(name, id, parts.clone()).await {
+            // This replica may have missed a part, or still be sealing it.
+            for part in &parts {
+                let Part::Sealed(body) = part else { continue };
+                let is_named = blobs.is_named_by(&body.name, body).await;
+                if is_named && position.is_none() {
+                    continue;
+                }
+                let _claim = blobs.claim_of(body.upload).write_owned().await;
+                unnamed.extend((!is_named).then_some(body.upload));
+                match position {
+                    Some(position) => Box::pin(self.holder.provide_shard(body, position)).await?,
+                    None => self.sealer.hold(body, false).await?,
+                }
+            }
+            let shard = match position {
+                Some(position) => Some(ShardJoin {
+                    position,
+                    leaves: Box::pin(leaves_of(&self.sealer.fetcher, &parts)).await?,
+                }),
+                None => None,
+            };
+            match self.link(name, id, &parts, shard.as_ref()).await {
                 Err(UploadError::Damaged(_)) => {
                     // Fetching the whole object instead would drop chunks that may be intact only here.
                     self.repair_parts(&parts).await;
-                    blobs.files.join(name, id, parts).await
+                    self.link(name, id, &parts, shard.as_ref()).await
                 }
                 joined => joined,
             }
@@ -107,6 +143,20 @@ impl Joiner {
         }
         blobs.on_used(id, Some(name));
         Ok(joined?.hash)
+    }
+
+    async fn link(
+        &self,
+        name: &ObjectName,
+        id: UploadId,
+        parts: &[Part],
+        shard: Option<&ShardJoin>,
+    ) -> Result<LargeBody, UploadError> {
+        let files = &self.sealer.blobs.files;
+        match shard {
+            Some(shard) => files.join_shard(name, id, parts.to_vec(), shard).await,
+            None => files.join(name, id, parts.to_vec()).await,
+        }
     }
 
     /// Reads every chunk of the parts, and replaces the corrupt ones with those of other replicas.

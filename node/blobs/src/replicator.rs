@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join, ready};
+use futures_util::future::{join, join_all, ready};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use holdfast_core::coding::Coding;
@@ -24,12 +24,13 @@ use holdfast_proto::v1::peer_reply::Body as Reply;
 use holdfast_proto::v1::peer_request::Body as Ask;
 use node_cluster::peer::LinkError;
 use node_cluster::{Cluster, no_layout};
-use node_storage::uploads::Part;
+use node_storage::uploads::{Part, ShardJoin};
 use node_storage::{LargeBody, Proved};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::asking::{agreed_hash, ask_majority};
+use crate::coding::unless_suspected;
 use crate::coding::writer::{HashedChunk, ShardWriter};
 use crate::fetcher::{ChunkFetcher, Lacks, read_request};
 use crate::server::{Asker, BlobServer};
@@ -142,8 +143,7 @@ impl BlobReplicator {
     /// Sends a part's hashes to its replicas, for their joins. A replica that misses them reads the part, so no answer is awaited.
     pub fn send_part_hashes(&self, part: &LargeBody, hashes: &PartHashes) {
         let Some(view) = self.cluster.view() else { return };
-        let is_coded = view.layout.partition(part.name.partition()).coding != Coding::Off;
-        if is_coded || self.cluster.peers.identity.gate.level() < FeatureLevel::MERGE {
+        if self.cluster.peers.identity.gate.level() < FeatureLevel::MERGE {
             return;
         }
         let ask = Ask::KeepPartHashes(v1::KeepPartHashes {
@@ -163,10 +163,17 @@ impl BlobReplicator {
             Part::Inline(bytes) => v1::join::Part { sealed: None, inline: bytes.clone() },
         };
         let v1::WriteChunkRequest { bucket, key, upload, .. } = write_request(name, upload, 0);
-        let ask = Ask::Join(v1::Join { bucket, key, upload, parts: parts.iter().map(part).collect() });
-        let view =
-            self.cluster.view().filter(|view| view.layout.partition(name.partition()).coding == Coding::Off);
-        let quorum = view?.quorum(name.partition()).clone();
+        let view = self.cluster.view()?;
+        let quorum = view.quorum(name.partition()).clone();
+        let as_shard = view.layout.partition(name.partition()).coding != Coding::Off;
+        let ask =
+            Ask::Join(v1::Join { bucket, key, upload, parts: parts.iter().map(part).collect(), as_shard });
+        if as_shard {
+            let ask_replica = |node, ask| self.ask_replica(Asker::Me, node, ask);
+            let can_join =
+                ShardJoin::suits(parts) && ShardWriter::of(&self.cluster, name, &ask_replica).is_some();
+            return if can_join { self.join_shards(&quorum, &ask).await } else { None };
+        }
         let ask = |node: &NodeId| join(ready(*node), self.join_on(*node, &ask));
         let mut asked = FuturesUnordered::from_iter(quorum.voters().iter().map(ask));
         let mut answers = BTreeMap::new();
@@ -188,6 +195,27 @@ impl BlobReplicator {
             }
         }
         None
+    }
+
+    /// Waits for every voter that runs, since the seal needs them all. One that has failed rebuilds its shard then.
+    async fn join_shards(&self, quorum: &Quorum, ask: &Ask) -> Option<Hash> {
+        let join_on = |node: &NodeId| {
+            join(ready(*node), unless_suspected(&self.cluster, *node, self.join_on(*node, ask)))
+        };
+        let mut hashes = BTreeMap::new();
+        for (node, joined) in join_all(quorum.voters().iter().map(join_on)).await {
+            match joined {
+                Some(Joined::Hash(hash)) => drop(hashes.insert(node, hash)),
+                Some(Joined::Corrupt) => return None,
+                Some(Joined::Failed) | None => {}
+            }
+        }
+        let hash = *hashes.values().next()?;
+        // Each has checked another sample of the parts' hashes, so a single one may be right.
+        let is_agreed = hashes.values().all(|other| *other == hash);
+        let is_joined = is_agreed && quorum.is_majority(|node| hashes.contains_key(&node));
+        sometimes!(is_joined, "the voters have joined the shards of an upload's parts");
+        is_joined.then_some(hash)
     }
 
     async fn join_on(&self, node: NodeId, ask: &Ask) -> Joined {

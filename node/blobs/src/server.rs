@@ -73,7 +73,7 @@ impl BlobServer {
         let sealer = holder.sealer.clone();
         let (copies, queued_copies) = (Semaphore::new(COPIES), Semaphore::new(COPIES_QUEUED_MAX));
         Self {
-            joiner: Arc::new(Joiner::new(sealer.clone(), blob_repair.clone())),
+            joiner: Arc::new(Joiner::new(holder.clone(), blob_repair.clone())),
             aborted: Aborted::default(),
             copies,
             queued_copies,

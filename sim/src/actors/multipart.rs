@@ -100,7 +100,13 @@ impl Uploads {
                 loop {
                     // A large upload joins files and inline parts, in turn.
                     let has_file = bytes > 1 << 20 && number % 2 == 1;
-                    let mut body = vec![0; 1 + if has_file { bytes } else { bytes / count }];
+                    let size = match has_file {
+                        // The shards of such parts can be joined.
+                        _ if bytes >= 1 << 20 && bytes.is_multiple_of(1 << 20) && number < count => bytes,
+                        true => 1 + bytes,
+                        false => 1 + bytes / count,
+                    };
+                    let mut body = vec![0; size];
                     random.fill(&mut body);
                     let stored = send("PUT", path.clone(), body.clone().into(), random.fork("put")).await?;
                     if stored.is_retry || stored.outcome != "200" || !random.one_in(4) {

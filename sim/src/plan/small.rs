@@ -286,6 +286,7 @@ fn add_coded_bodies(plan: &mut Plan, family: Family, random: &mut Random) {
             add_ops(plan, &[Verb::Put], if family == Family::Moves { 5 } else { 2 }, sizes, random);
         }
         Family::Versions => add_ops(plan, &[Verb::Undo], 4, sizes, random),
+        Family::Multipart => add_ops(plan, &[Verb::Multipart], 1, &[1 << 20, 2 << 20, 2 << 20], random),
         _ => {}
     }
 }

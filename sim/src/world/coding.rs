@@ -8,9 +8,10 @@ use holdfast_core::hash_tree::CHUNK_BYTES;
 use node::uploads::{LargeBody, Piece};
 
 use super::World;
+use super::health::joined_bytes;
 use crate::cluster_node::durable;
 
-const HEADER_BYTES: usize = 64;
+pub(super) const HEADER_BYTES: usize = 64;
 
 /// What a node would have of a body after a power loss.
 enum Stored {
@@ -65,7 +66,9 @@ impl World {
                 let upload = body.upload;
                 let names = match layout.partition(body.name.partition()).coding {
                     Coding::On(_) => vec![upload.to_string(), format!("{upload}.joined")],
-                    Coding::Off | Coding::Converting => vec![format!("{upload}-shard")],
+                    Coding::Off | Coding::Converting => {
+                        vec![format!("{upload}-shard"), format!("{upload}-shard.joined")]
+                    }
                 };
                 let name = names.into_iter().find(|name| files.contains_key(name))?;
                 Some(format!("{node} still has {name} of {}", body.name))
@@ -97,19 +100,25 @@ impl World {
     /// The pieces of a node's durable shard, if all are intact and of one position.
     fn pieces(&self, node: &str, body: &LargeBody) -> Option<Vec<Piece>> {
         let disk = self.disk(node);
-        let file =
-            Bytes::from(durable(&disk, &disk.durable_upload_path(&format!("{}-shard", body.upload))?)?);
+        let file = Bytes::from(match disk.durable_upload_path(&format!("{}-shard", body.upload)) {
+            Some(path) => durable(&disk, &path)?,
+            None => joined_bytes(&disk, body.upload, "-shard")?,
+        });
         let code = Code::new(*file.get(44)?, *file.get(45)?)?;
-        let frame_bytes = (HEADER_BYTES + code.piece_bytes(CHUNK_BYTES) as usize).next_multiple_of(4096);
         let piece = |index: u64| {
             let chunk = body.shape().bytes_of(index);
-            let at = index as usize * frame_bytes + HEADER_BYTES;
+            let at = index as usize * frame_bytes(code) + HEADER_BYTES;
             let bytes = file.get(at..at + code.piece_bytes(chunk.end - chunk.start) as usize)?;
             Piece::from_parts(&file[at - HEADER_BYTES..at], file.slice_ref(bytes))
         };
         let pieces: Vec<Piece> = (0..body.shape().chunks()).map(piece).collect::<Option<_>>()?;
         pieces.iter().all(|piece| piece.position == pieces[0].position).then_some(pieces)
     }
+}
+
+/// The length of a whole chunk's frame.
+pub(super) fn frame_bytes(code: Code) -> usize {
+    (HEADER_BYTES + code.piece_bytes(CHUNK_BYTES) as usize).next_multiple_of(4096)
 }
 
 fn rebuilds(body: &LargeBody, shards: &[&[Piece]]) -> bool {

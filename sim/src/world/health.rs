@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast::{ClusterStatus, NodeStatus, Version};
+use holdfast_core::coding::Code;
 use holdfast_core::ids::{NodeId, ObjectName, Partition, UploadId};
 use holdfast_core::placement::Layout;
 use node::env::witness::Unwatched;
@@ -13,6 +14,7 @@ use node::store::{Store, StoreOptions};
 use node::uploads::LargeBody;
 use sim_disk::disk::SimDisk;
 
+use super::coding::{HEADER_BYTES, frame_bytes};
 use super::{LAYOUT, WHOLE_WITHIN, World, partition_of};
 use crate::ambient::SimAmbient;
 use crate::checks::{self, Violation};
@@ -282,7 +284,7 @@ impl World {
         let file = disk
             .durable_upload_path(&body.upload.to_string())
             .and_then(|path| durable(&disk, &path))
-            .or_else(|| joined_bytes(&disk, body.upload));
+            .or_else(|| joined_bytes(&disk, body.upload, ""));
         let size = usize::try_from(body.size).expect("it is in memory");
         file.and_then(|bytes| Some(*blake3::hash(bytes.get(..size)?).as_bytes())) == Some(body.hash)
     }
@@ -390,19 +392,24 @@ fn in_words(status: &ClusterStatus) -> String {
     format!("{whole} partitions whole and {moving} moving by layout {layout}, nothing to be held by {idle:?}")
 }
 
-/// The durable bytes of a joined upload, read as `docs/storage.md` describes them.
-fn joined_bytes(disk: &SimDisk, upload: UploadId) -> Option<Vec<u8>> {
-    let path = disk.durable_upload_path(&format!("{upload}.joined"))?;
+/// The durable bytes of a joined upload, read as `docs/storage.md` describes them. `suffix` is that of its kind of file.
+pub(super) fn joined_bytes(disk: &SimDisk, upload: UploadId, suffix: &str) -> Option<Vec<u8>> {
+    let path = disk.durable_upload_path(&format!("{upload}{suffix}.joined"))?;
     let manifest = durable(disk, &path)?;
     let links = path.rsplit_once('/')?.0.replace("uploads", "joined");
     let mut bytes = Vec::new();
-    let (count, extents) = manifest.split_first_chunk()?;
-    for extent in extents.chunks_exact(24).take(u32::from_le_bytes(*count) as usize) {
-        bytes.extend(durable(
-            disk,
-            &format!("{links}/{}.{upload}", UploadId::from_slice(&extent[..16]).ok()?),
-        )?);
+    let (&[low, high, data, parity], extents) = manifest.split_first_chunk()?;
+    let count = usize::from(u16::from_le_bytes([low, high]));
+    for extent in extents.chunks_exact(24).take(count) {
+        let part = UploadId::from_slice(&extent[..16]).ok()?;
+        bytes.extend(durable(disk, &format!("{links}/{part}{suffix}.{upload}"))?);
         bytes.truncate(u64::from_le_bytes(*extent.last_chunk()?) as usize);
+    }
+    if let Some(code) = Code::new(data, parity) {
+        let headers = manifest.get(2 * (4 + 24 * count + 16).next_power_of_two().max(4096)..)?;
+        for (frame, header) in bytes.chunks_mut(frame_bytes(code)).zip(headers.chunks_exact(HEADER_BYTES)) {
+            frame.get_mut(..HEADER_BYTES)?.copy_from_slice(header);
+        }
     }
     Some(bytes)
 }

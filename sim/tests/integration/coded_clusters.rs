@@ -11,7 +11,7 @@ const BYTES: usize = (2 << 20) + 1_000;
 const KEYS: [&str; 2] = ["one", "two"];
 const SETTLES_WITHIN: Duration = Duration::from_secs(200);
 
-fn coded(code: &str, nodes: usize) -> WorldOptions {
+pub(crate) fn coded(code: &str, nodes: usize) -> WorldOptions {
     WorldOptions { code: Some(code.parse().unwrap()), ..uncoded(nodes) }
 }
 
@@ -289,20 +289,20 @@ scenario!(a_loss_beyond_the_code_is_counted_and_deletes_no_shard, coded("3+2", 5
 });
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Files {
-    copies: usize,
-    shards: usize,
+pub(crate) struct Files {
+    pub(crate) copies: usize,
+    pub(crate) shards: usize,
 }
 
-fn files(world: &World) -> Files {
+pub(crate) fn files(world: &World) -> Files {
     let names =
         Vec::from_iter(world.nodes().iter().flat_map(|node| world.disk(node).upload_files().into_keys()));
-    let shards = names.iter().filter(|name| name.ends_with("-shard")).count();
+    let shards = names.iter().filter(|name| name.contains("-shard")).count();
     Files { copies: names.len() - shards, shards }
 }
 
 /// Waits until nothing moves or converts, and the nodes have exactly these files.
-fn settle(world: &mut World, expected: Files) {
+pub(crate) fn settle(world: &mut World, expected: Files) {
     let limit = world.now() + SETTLES_WITHIN;
     loop {
         world.run_for(Duration::from_secs(1));
@@ -365,7 +365,7 @@ fn status(world: &mut World) -> v1::StatusResponse {
     world.call("c0", async |client| client.only("n0").wire_status(None).await.unwrap().1)
 }
 
-fn change(
+pub(crate) fn change(
     world: &mut World,
     change: LayoutChange,
     coding: Option<&'static str>,

@@ -13,6 +13,7 @@ mod a_pause_keeps_nobody_waiting;
 /// The example of the library's front page.
 mod an_application;
 mod coded_clusters;
+mod coded_multipart;
 mod cut_off_nodes_cost_no_operation;
 mod deleted_keys_cost_little;
 mod deleted_keys_stay_deleted;

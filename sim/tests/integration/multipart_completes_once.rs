@@ -10,14 +10,14 @@ use http::{Request, Response};
 use sim::{SimClient, World, WorldOptions, scenario};
 use tokio::time::sleep;
 
-const BUCKET: &str = "films";
+pub(crate) const BUCKET: &str = "films";
 const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
-struct Upload {
-    path: String,
+pub(crate) struct Upload {
+    pub(crate) path: String,
     /// The XML of its completion.
-    list: Bytes,
+    pub(crate) list: Bytes,
     content: Bytes,
 }
 
@@ -220,7 +220,7 @@ fn begin_with_corrupt_part(world: &mut World) -> Upload {
     upload
 }
 
-fn assert_refused(world: &mut World, Upload { path, list, .. }: Upload) {
+pub(crate) fn assert_refused(world: &mut World, Upload { path, list, .. }: Upload) {
     let answer = world.call("c0", async move |client| {
         client.request("n0", Request::builder().method("POST").uri(path), list, 60 * SECOND).await.unwrap()
     });
@@ -235,7 +235,7 @@ fn get_null_version(world: &mut World) -> Bytes {
     world.call("c0", get).unwrap().body
 }
 
-fn complete(world: &mut World, upload: &Upload) {
+pub(crate) fn complete(world: &mut World, upload: &Upload) {
     let Upload { path, list, .. } = upload.clone();
     assert_eq!(
         world.call("c0", async move |client| outcome(&send(&client, 0, "POST", &path, list).await)),
@@ -244,14 +244,18 @@ fn complete(world: &mut World, upload: &Upload) {
     world.run_for(5 * SECOND);
 }
 
-fn assert_stored(world: &mut World, upload: &Upload) {
+pub(crate) fn assert_stored(world: &mut World, upload: &Upload) {
     let got = world.call("c0", async |client| client.raw().get(BUCKET, "key", GetOptions::default()).await);
     assert!(got.unwrap().body == upload.content);
 }
 
 /// Uploads parts of these sizes, the last one first.
-fn begin(world: &mut World, sizes: Vec<usize>) -> Upload {
+pub(crate) fn begin(world: &mut World, sizes: Vec<usize>) -> Upload {
     world.wait_whole();
+    begin_now(world, sizes)
+}
+
+pub(crate) fn begin_now(world: &mut World, sizes: Vec<usize>) -> Upload {
     world.call("c0", async move |client| {
         send(&client, 0, "PUT", "/films", Bytes::new()).await;
         let created = send(&client, 1, "POST", "/films/key?uploads", Bytes::new()).await;
@@ -304,7 +308,7 @@ async fn send(
 }
 
 /// The error code, which may come inside a 200, or else the status.
-fn outcome(response: &Response<Bytes>) -> String {
+pub(crate) fn outcome(response: &Response<Bytes>) -> String {
     element(response, "<Code>").unwrap_or(response.status().as_str()).to_owned()
 }
 
@@ -321,7 +325,7 @@ fn files(world: &World) -> usize {
         .count()
 }
 
-fn wait_until_freed(world: &mut World) {
+pub(crate) fn wait_until_freed(world: &mut World) {
     let limit = world.now() + 400 * SECOND;
     while files(world) > 0 {
         assert!(world.now() < limit, "{} files stay", files(world));

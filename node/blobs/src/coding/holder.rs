@@ -10,7 +10,7 @@ use holdfast_core::sometimes;
 use holdfast_core::term::ConfigVersion;
 use holdfast_core::versions::{VersionId, register_of};
 use node_storage::LargeBody;
-use node_storage::uploads::{BodyFiles, FileState, UploadError};
+use node_storage::uploads::{BodyFiles, FileState, Kind, UploadError};
 use parking_lot::Mutex;
 
 use super::polls::Polls;
@@ -123,6 +123,26 @@ impl Holder {
         }
         self.sealer.restore(body, is_copy).await?;
         Ok(with_copy)
+    }
+
+    /// Gives this replica the durable shard of a part, for a join to link. The caller holds the part's claim.
+    pub(crate) async fn provide_shard(
+        &self,
+        part: &LargeBody,
+        position: Position,
+    ) -> Result<(), UploadError> {
+        let blobs = &self.sealer.blobs;
+        let files = blobs.files.files_of(part).await?;
+        let is_sole_file = files.copy == FileState::Absent && files.position == Some(position);
+        if is_sole_file && self.polls.is_durable(part, Kind::Shard).await {
+            return Ok(());
+        }
+        sometimes!("a replica makes the shard of a part for a join");
+        self.sealer.restore_as(part, Some(position), false).await?;
+        if blobs.names(part).await {
+            blobs.on_named(part, &part.name).await;
+        }
+        Ok(())
     }
 
     /// The shard to seal where one suffices. `None`: the full copy, which this replica must have, or has all chunks of.

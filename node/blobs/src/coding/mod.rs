@@ -1,12 +1,14 @@
 //! Erasure coding on one node. [`holdfast_core::coding`] has the rules, and `docs/decisions/erasure-coding.md` the argument.
 //!
-//! `writer` sends pieces to all voters, and `stripe` rebuilds a chunk from theirs. `polls` asks and answers the two questions of the rules.
+//! `writer` sends pieces to all voters, and `stripe` rebuilds a chunk from theirs. `leaves` hashes a multipart upload for the join of its shards.
+//! `polls` asks and answers the two questions of the rules.
 //! `holder` applies them before a record is stored, `deleter` before a file is removed, and `coder` in the background.
 
 pub(crate) mod backlog;
 pub(crate) mod coder;
 pub(crate) mod deleter;
 pub(crate) mod holder;
+pub(crate) mod leaves;
 pub(crate) mod polls;
 mod shrinker;
 mod space;

@@ -89,7 +89,7 @@ impl Polls {
     }
 
     /// A sealed file that an earlier process has left may be only in the page cache, unless a record names it.
-    async fn is_durable(&self, body: &LargeBody, kind: Kind) -> bool {
+    pub(super) async fn is_durable(&self, body: &LargeBody, kind: Kind) -> bool {
         match self.blobs.files.was_sealed(body, kind) {
             Some(was_sealed) => was_sealed,
             None => self.blobs.names(body).await,

@@ -94,13 +94,13 @@ impl Uploads {
             }
             // A crash may have left an earlier attempt, or brought back an earlier file of this id.
             for hidden in places.of(id).filter(|place| *place > source) {
-                files::remove_as(&places, hidden, id, kind)?;
+                files::remove_from(&places, hidden, id, kind)?;
             }
             places.disk.create_dir(&bin.folder())?;
             if found.is_joined {
-                return bins.move_joined(&places, source, id);
+                return bins.move_joined(&places, source, id, kind);
             }
-            if !link(&places, &source.file_as(id, kind), &bin.file_as(id, kind))? {
+            if !link(&places, &source.file(id, kind), &bin.file(id, kind))? {
                 return Ok(Linking::Stays);
             }
             bins.linked.lock().insert((id, kind));
@@ -127,7 +127,7 @@ impl Uploads {
         }
         sometimes!("a named file has moved into its bin");
         let places = self.places.clone();
-        self.perform(move || files::remove_as(&places, source, id, kind)).await
+        self.perform(move || files::remove_from(&places, source, id, kind)).await
     }
 
     /// Makes the ends of moves durable. An old name that came back would keep a deleted file as if it were an unfinished upload.
@@ -150,27 +150,33 @@ impl Uploads {
 }
 
 impl Bins {
-    fn move_joined(&self, places: &Places, source: Place, id: UploadId) -> Result<Linking, UploadError> {
+    fn move_joined(
+        &self,
+        places: &Places,
+        source: Place,
+        id: UploadId,
+        kind: Kind,
+    ) -> Result<Linking, UploadError> {
         let bin = places.bin_of(id);
         let touched = BTreeSet::from([bin]);
         // The draft tells a removal of the links, if the move is interrupted.
-        if !link(places, &source.manifest(id), &bin.draft(id))? {
+        if !link(places, &source.manifest(id, kind), &bin.draft(id, kind))? {
             return Ok(Linking::Stays);
         }
         self.sync(places, &touched)?;
-        for part in BTreeSet::from_iter(Joined::parts_at(places, source, id)?) {
-            if_found(places.disk.remove(&bin.link(part, id)))?;
+        for part in BTreeSet::from_iter(Joined::parts_at(places, source, id, kind)?) {
+            if_found(places.disk.remove(&bin.link(part, id, kind)))?;
             // A missing link is missing afterwards too, and is repaired like any corrupt chunk.
-            let is_there = if_found(places.disk.open(&source.link(part, id), false))?.is_some();
-            if is_there && !link(places, &source.link(part, id), &bin.link(part, id))? {
+            let is_there = if_found(places.disk.open(&source.link(part, id, kind), false))?.is_some();
+            if is_there && !link(places, &source.link(part, id, kind), &bin.link(part, id, kind))? {
                 return Ok(Linking::Stays);
             }
         }
         self.sync(places, &touched)?;
-        places.disk.rename(&bin.draft(id), &bin.manifest(id))?;
+        places.disk.rename(&bin.draft(id, kind), &bin.manifest(id, kind))?;
         self.sync(places, &touched)?;
         sometimes!("a joined upload has moved into its bin");
-        files::remove_from(places, source, id).map(|()| Linking::Done)
+        files::remove_from(places, source, id, kind).map(|()| Linking::Done)
     }
 
     fn sync(&self, places: &Places, touched: &BTreeSet<Place>) -> Result<(), UploadError> {
@@ -191,12 +197,12 @@ impl Bins {
 /// The shard if the full copy is absent or in its bin, and otherwise the copy. An upload has both only until one is removed, and is
 /// then moved again.
 fn next_to_move(places: &Arc<Places>, id: UploadId) -> Result<(Kind, Located), UploadError> {
-    let copy = files::locate(places, id, false);
+    let copy = files::locate(places, id, Kind::Copy, false);
     let is_done = copy
         .as_ref()
         .map_or_else(|error| *error == UploadError::Absent, |copy| copy.place == places.bin_of(id));
     if is_done {
-        match files::locate_shard(places, id, false) {
+        match files::locate(places, id, Kind::Shard, false) {
             Err(UploadError::Absent) => {}
             shard => return Ok((Kind::Shard, shard?)),
         }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::files;
-use super::forms::{Kind, sealed_shard};
+use super::forms::{Kind, OpenShard, sealed_shard};
 use super::shard_file::{self, ProvedPiece};
 use super::{Contents, LargeBody, Piece, Syncs, Upload, UploadError, Uploads};
 
@@ -80,7 +80,8 @@ impl Uploads {
         let places = self.places.clone();
         let body = body.clone();
         self.perform(move || {
-            let (file, position) = sealed_shard(&places, &body)?.ok_or(UploadError::Absent)?;
+            let OpenShard { file, position, .. } =
+                sealed_shard(&places, &body)?.ok_or(UploadError::Absent)?;
             shard_file::read_proved(&*file, position, &body, index)
         })
         .await
@@ -90,7 +91,7 @@ impl Uploads {
     pub async fn verify_shard(&self, body: &LargeBody) -> Result<(), UploadError> {
         let places = self.places.clone();
         let named = body.clone();
-        let (file, position) =
+        let OpenShard { file, position, .. } =
             self.perform(move || sealed_shard(&places, &named)?.ok_or(UploadError::Absent)).await?;
         let file: Arc<dyn DiskFile> = file.into();
         for index in 0..body.shape().chunks() {
@@ -124,12 +125,12 @@ impl Uploads {
     pub(super) async fn find_shard(&self, id: UploadId, create: bool) -> Result<Arc<Upload>, UploadError> {
         let places = self.places.clone();
         let open = move || {
-            let located = files::locate_shard(&places, id, create)?;
+            let located = files::locate(&places, id, Kind::Shard, create)?;
             let sealed = super::forms::read_sealed(&*located.file, id, Kind::Shard)?;
             let len = located.file.len()?;
             Ok((located, sealed, len))
         };
-        let (files::Located { file, place, .. }, sealed, len) = self.perform(open).await?;
+        let (files::Located { file, place, is_joined }, sealed, len) = self.perform(open).await?;
         let file: Arc<dyn DiskFile> = file.into();
         let number = self.folder.number(place);
         let this = self.clone();
@@ -156,6 +157,10 @@ impl Uploads {
             position = of_frames;
             chunks.extend(found);
         }
+        if is_joined && position.is_none() {
+            // A piece of another slot would be written into the parts' shards.
+            return Err(UploadError::Damaged(0));
+        }
         let found = sealed.map(|sealed| sealed.body).filter(|body| is_tree_of(body, &chunks));
         let contents = match &found {
             Some(body) => Contents::whole(body.size, chunks),
@@ -167,7 +172,8 @@ impl Uploads {
             contents: Mutex::new(contents),
             position: position.map_or_else(OnceLock::new, OnceLock::from),
             found,
-            found_bytes: len,
+            // The frames of a joined one were durable before its manifest.
+            found_bytes: if is_joined { 0 } else { len },
             sealed: OnceCell::new(),
             syncs: Syncs::default(),
         }))

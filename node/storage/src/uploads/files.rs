@@ -1,7 +1,8 @@
 //! The files of one upload, as one [`DiskFile`]. All of it blocks.
 //!
 //! A plain upload is the file `ID` in one of its [`Places`]. A joined one has its bytes in hard links to its parts, `PART.ID`, and
-//! the rest in its manifest `ID.joined`, after the [`Extents`]. A manifest exists only while its links are durable. A shard is `ID-shard`.
+//! the rest in its manifest `ID.joined`, after the [`Extents`]. A manifest exists only while its links are durable.
+//! A shard has the same names, with `-shard` before any dot.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -10,8 +11,8 @@ use std::sync::Arc;
 use holdfast_core::ids::UploadId;
 use node_env::DiskFile;
 
-use super::extents::Extents;
-use super::places::{Place, Places};
+use super::extents::{Extents, Run};
+use super::places::{Place, Places, owner_of_link};
 use super::{Kind, UploadError, unsynced};
 use crate::disk::is_disk_full;
 
@@ -22,76 +23,58 @@ pub(super) struct Located {
     pub(super) is_joined: bool,
 }
 
-/// `create` makes a plain file, if there is none of either kind.
-pub(super) fn locate(places: &Arc<Places>, id: UploadId, create: bool) -> Result<Located, UploadError> {
-    for place in places.of(id) {
-        if let Some(file) = if_found(places.disk.open(&place.file(id), false))? {
+/// Finds one of an upload's two files. `create` makes a plain one, if there is none.
+pub(super) fn locate(
+    places: &Arc<Places>,
+    id: UploadId,
+    kind: Kind,
+    create: bool,
+) -> Result<Located, UploadError> {
+    for place in places.of(id).filter(|_| kind == Kind::Copy || places.has_shards()) {
+        if let Some(file) = if_found(places.disk.open(&place.file(id, kind), false))? {
             return Ok(Located { file, place, is_joined: false });
         }
-        if let Some(joined) = Joined::open(places, place, id)? {
+        if let Some(joined) = Joined::open(places, place, id, kind)? {
             return Ok(Located { file: Box::new(joined), place, is_joined: true });
         }
     }
     if !create {
         return Err(UploadError::Absent);
     }
+    if kind == Kind::Shard {
+        places.mark_shards()?;
+    }
     let place = places.for_new_files();
-    Ok(Located { file: places.disk.open(&place.file(id), true)?, place, is_joined: false })
+    Ok(Located { file: places.disk.open(&place.file(id, kind), true)?, place, is_joined: false })
 }
 
-/// The same for the shard.
-pub(super) fn locate_shard(places: &Places, id: UploadId, create: bool) -> Result<Located, UploadError> {
-    for place in places.of(id).filter(|_| places.has_shards()) {
-        if let Some(file) = if_found(places.disk.open(&place.file_as(id, Kind::Shard), false))? {
-            return Ok(Located { file, place, is_joined: false });
-        }
-    }
-    if !create {
-        return Err(UploadError::Absent);
-    }
-    places.mark_shards()?;
-    let place = places.for_new_files();
-    Ok(Located { file: places.disk.open(&place.file_as(id, Kind::Shard), true)?, place, is_joined: false })
-}
-
-/// Opens one of the two files, if it exists.
-pub(super) fn locate_as(places: &Arc<Places>, id: UploadId, kind: Kind) -> Result<Located, UploadError> {
-    match kind {
-        Kind::Copy => locate(places, id, false),
-        Kind::Shard => locate_shard(places, id, false),
-    }
-}
-
-/// Opens an upload that exists.
+/// Opens a full copy that exists.
 pub(super) fn open(places: &Arc<Places>, id: UploadId) -> Result<Box<dyn DiskFile>, UploadError> {
-    Ok(locate(places, id, false)?.file)
+    Ok(locate(places, id, Kind::Copy, false)?.file)
 }
 
 /// Opens the manifest of a joined upload, whatever it contains.
-pub(super) fn open_manifest(places: &Places, id: UploadId) -> Option<Box<dyn DiskFile>> {
-    places.of(id).find_map(|place| places.disk.open(&place.manifest(id), false).ok())
+pub(super) fn open_manifest(places: &Places, id: UploadId, kind: Kind) -> Option<Box<dyn DiskFile>> {
+    places.of(id).find_map(|place| places.disk.open(&place.manifest(id, kind), false).ok())
 }
 
 pub(super) fn remove(places: &Places, id: UploadId, kind: Kind) -> Result<(), UploadError> {
     // The hidden names first, so that none of them comes to light.
-    places.of(id).rev().try_for_each(|place| remove_as(places, place, id, kind))
+    places.of(id).rev().try_for_each(|place| remove_from(places, place, id, kind))
 }
 
-/// Removes one of the two files from one place.
-pub(super) fn remove_as(places: &Places, place: Place, id: UploadId, kind: Kind) -> Result<(), UploadError> {
-    match kind {
-        Kind::Copy => remove_from(places, place, id),
-        Kind::Shard => Ok(if_found(places.disk.remove(&place.file_as(id, kind))).map(drop)?),
-    }
-}
-
-/// Removes the full copy from one place. A manifest is renamed first and removed last, so that an interrupted removal
+/// Removes one of the two files from one place. A manifest is renamed first and removed last, so that an interrupted removal
 /// can be repeated without listing a bin.
-pub(super) fn remove_from(places: &Places, place: Place, id: UploadId) -> Result<(), UploadError> {
+pub(super) fn remove_from(
+    places: &Places,
+    place: Place,
+    id: UploadId,
+    kind: Kind,
+) -> Result<(), UploadError> {
     let disk = &*places.disk;
-    if_found(disk.remove(&place.file(id)))?;
-    let manifest = place.manifest(id);
-    let draft = place.draft(id);
+    if_found(disk.remove(&place.file(id, kind)))?;
+    let manifest = place.manifest(id, kind);
+    let draft = place.draft(id, kind);
     let file = match if_found(disk.open(&manifest, false))? {
         Some(file) => {
             // A full disk may have no space for the new name.
@@ -104,8 +87,8 @@ pub(super) fn remove_from(places: &Places, place: Place, id: UploadId) -> Result
         },
     };
     let mut links = match Extents::read(&*file) {
-        Some(extents) => extents.parts().map(|part| place.link(part, id)).collect(),
-        None => list_links(places, place, id)?,
+        Some(extents) => extents.parts().map(|part| place.link(part, id, kind)).collect(),
+        None => list_links(places, place, id, kind)?,
     };
     links.retain(|link| *link != draft);
     remove_links(places, place, &links)?;
@@ -114,9 +97,11 @@ pub(super) fn remove_from(places: &Places, place: Place, id: UploadId) -> Result
 }
 
 /// Rewrites the extents of a joined upload if one copy is corrupt. Whether it was.
-pub(super) fn repair_extents(places: &Arc<Places>, id: UploadId) -> Result<bool, UploadError> {
-    let place = locate(places, id, false)?.place;
-    let Some(Joined { manifest, extents, .. }) = Joined::open(places, place, id)? else { return Ok(false) };
+pub(super) fn repair_extents(places: &Arc<Places>, id: UploadId, kind: Kind) -> Result<bool, UploadError> {
+    let place = locate(places, id, kind, false)?.place;
+    let Some(Joined { manifest, extents, .. }) = Joined::open(places, place, id, kind)? else {
+        return Ok(false);
+    };
     let (both, mut was_corrupt) = (extents.encode(), false);
     let copy = &both[..both.len() / 2];
     for at in [0, copy.len() as u64] {
@@ -137,17 +122,12 @@ pub(super) fn remove_links(places: &Places, place: Place, links: &[String]) -> R
     Ok(links.iter().try_for_each(|link| if_found(places.disk.remove(link)).map(drop))?)
 }
 
-/// The joined upload that a file of this name is a link of.
-pub(super) fn upload_of_link(name: &str) -> Option<UploadId> {
-    name.split_once('.')?.1.parse().ok()
-}
-
-fn list_links(places: &Places, place: Place, id: UploadId) -> io::Result<Vec<String>> {
+fn list_links(places: &Places, place: Place, id: UploadId, kind: Kind) -> io::Result<Vec<String>> {
     let folder = place.link_folder();
     let mut links = Vec::new();
     for name in places.disk.entries(&folder)? {
         let name = name?;
-        if upload_of_link(&name) == Some(id) {
+        if owner_of_link(&name) == Some((id, kind)) {
             links.push(format!("{folder}/{name}"));
         }
     }
@@ -166,15 +146,23 @@ pub(super) struct Joined {
     places: Arc<Places>,
     place: Place,
     id: UploadId,
+    kind: Kind,
     manifest: Box<dyn DiskFile>,
     extents: Arc<Extents>,
 }
 
 impl Joined {
-    fn open(places: &Arc<Places>, place: Place, id: UploadId) -> Result<Option<Self>, UploadError> {
-        let Some(manifest) = if_found(places.disk.open(&place.manifest(id), false))? else { return Ok(None) };
+    fn open(
+        places: &Arc<Places>,
+        place: Place,
+        id: UploadId,
+        kind: Kind,
+    ) -> Result<Option<Self>, UploadError> {
+        let Some(manifest) = if_found(places.disk.open(&place.manifest(id, kind), false))? else {
+            return Ok(None);
+        };
         let extents = places.extents.read(&*manifest).ok_or(UploadError::Damaged(0))?;
-        Ok(Some(Self { places: places.clone(), place, id, manifest, extents }))
+        Ok(Some(Self { places: places.clone(), place, id, kind, manifest, extents }))
     }
 
     /// The parts that the manifest in this place lists.
@@ -182,14 +170,15 @@ impl Joined {
         places: &Places,
         place: Place,
         id: UploadId,
+        kind: Kind,
     ) -> Result<Vec<UploadId>, UploadError> {
-        let manifest = places.disk.open(&place.manifest(id), false)?;
+        let manifest = places.disk.open(&place.manifest(id, kind), false)?;
         Ok(Extents::read(&*manifest).ok_or(UploadError::Damaged(0))?.parts().collect())
     }
 
     /// A reader follows an upload that has moved into its bin since it was opened. No upload moves while it is written.
     fn open_link(&self, part: UploadId, writes: bool) -> io::Result<Box<dyn DiskFile>> {
-        let open = |place: Place| self.places.disk.open(&place.link(part, self.id), writes);
+        let open = |place: Place| self.places.disk.open(&place.link(part, self.id, self.kind), writes);
         match if_found(open(self.place))? {
             Some(link) => Ok(link),
             None => open(self.places.bin_of(self.id)),
@@ -207,26 +196,23 @@ impl Joined {
     ) -> io::Result<()> {
         let mut done = 0;
         while done < bytes {
-            let Some((part, rest)) = self.extents.find(offset + done as u64) else {
-                return visit(&*self.manifest, self.in_manifest(offset + done as u64)?, done..bytes);
+            let Run { part, bytes: rest } = self.extents.find(offset + done as u64);
+            let some = done..done + (rest.end - rest.start).min((bytes - done) as u64) as usize;
+            done = some.end;
+            let Some(part) = part else {
+                visit(&*self.manifest, rest.start, some)?;
+                continue;
             };
-            let end = done + (rest.end - rest.start).min((bytes - done) as u64) as usize;
             let link = self.open_link(part, writes)?;
-            visit(&*link, rest.start, done..end)?;
+            visit(&*link, rest.start, some)?;
             if writes {
                 // A failed sync is fatal, also one that says "no space".
                 let synced =
                     link.sync_data().and_then(|()| self.places.disk.sync_dir(&self.place.link_folder()));
                 synced.map_err(|error| if is_disk_full(&error) { io::Error::other(error) } else { error })?;
             }
-            done = end;
         }
         Ok(())
-    }
-
-    fn in_manifest(&self, offset: u64) -> io::Result<u64> {
-        Ok(self.extents.encoded_bytes()
-            + offset.checked_sub(self.extents.size()).ok_or(ErrorKind::NotFound)?)
     }
 }
 
@@ -255,7 +241,7 @@ impl DiskFile for Joined {
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.extents.size() + self.manifest.len()?.saturating_sub(self.extents.encoded_bytes()))
+        Ok(self.extents.size() + self.manifest.len()?.saturating_sub(self.extents.trailer_at()))
     }
 
     fn written_unix_ms(&self) -> Option<u64> {
@@ -263,7 +249,8 @@ impl DiskFile for Joined {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.manifest.set_len(self.in_manifest(len)?)
+        let trailer_bytes = len.checked_sub(self.extents.size()).ok_or(ErrorKind::NotFound)?;
+        self.manifest.set_len(self.extents.trailer_at() + trailer_bytes)
     }
 
     fn let_go(&self, offset: u64, bytes: u64) {

@@ -43,12 +43,7 @@ pub struct Footer {
 type Decoded = (Footer, Option<Position>);
 
 impl Footer {
-    /// What follows the bytes.
-    pub(super) fn encode(&self, tree: &[Hash]) -> Vec<u8> {
-        self.encode_as(tree, None)
-    }
-
-    /// The same for the shard at `position`, if there is one.
+    /// What follows the bytes, in a copy or in the shard at `position`.
     pub(super) fn encode_as(&self, tree: &[Hash], position: Option<Position>) -> Vec<u8> {
         let footer = self.encode_once(position);
         [&tree.concat()[..], &footer, &[0; GAP_BYTES], &footer].concat()

@@ -6,15 +6,16 @@ use holdfast_core::coding::Position;
 use holdfast_core::ids::UploadId;
 use node_env::DiskFile;
 
+use super::files::{self, Located};
 use super::places::Places;
-use super::{Footer, LargeBody, UploadError, Uploads, files, unread};
+use super::{Footer, LargeBody, UploadError, Uploads, unread};
 
 /// One of an upload's files.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Kind {
     /// All of its bytes, in a plain file or joined from parts.
     Copy,
-    /// One piece of each chunk.
+    /// One piece of each chunk, in a plain file or joined likewise.
     Shard,
 }
 
@@ -121,7 +122,7 @@ pub(super) fn footer(places: &Arc<Places>, id: UploadId) -> Result<Option<Footer
     if !places.has_shards() || matches!(first, Ok(Some(_))) {
         return first;
     }
-    match files::locate_shard(places, id, false) {
+    match files::locate(places, id, Kind::Shard, false) {
         Ok(shard) => match Footer::read_shard(&*shard.file).map_err(|error| unread(0, &error))? {
             Some((footer, _)) => Ok(Some(footer)),
             None if first == Err(UploadError::Absent) => Ok(None),
@@ -133,18 +134,22 @@ pub(super) fn footer(places: &Arc<Places>, id: UploadId) -> Result<Option<Footer
     }
 }
 
-/// An open shard, with its position.
-pub(super) type OpenShard = (Box<dyn DiskFile>, Position);
+/// An open, sealed shard.
+pub(super) struct OpenShard {
+    pub(super) file: Box<dyn DiskFile>,
+    pub(super) position: Position,
+    pub(super) is_joined: bool,
+}
 
 /// The shard, if its footer names this body's owner and size.
-pub(super) fn sealed_shard(places: &Places, body: &LargeBody) -> Result<Option<OpenShard>, UploadError> {
-    let file = match files::locate_shard(places, body.upload, false) {
+pub(super) fn sealed_shard(places: &Arc<Places>, body: &LargeBody) -> Result<Option<OpenShard>, UploadError> {
+    let Located { file, is_joined, .. } = match files::locate(places, body.upload, Kind::Shard, false) {
         Err(UploadError::Absent) => return Ok(None),
-        located => located?.file,
+        located => located?,
     };
     let end = Footer::read_shard(&*file).map_err(|error| unread(0, &error))?;
     let end = end.filter(|(footer, _)| footer.owner == body.name && footer.size == body.size);
-    Ok(end.map(|(_, position)| (file, position)))
+    Ok(end.map(|(_, position)| OpenShard { file, position, is_joined }))
 }
 
 /// The shard, if it is this replica's only sealed file of the body. Scrub and repair then work on it.
@@ -161,7 +166,7 @@ pub(super) fn sole_shard(places: &Arc<Places>, body: &LargeBody) -> Result<Optio
 }
 
 fn sealed_as(places: &Arc<Places>, id: UploadId, kind: Kind) -> Result<Option<Sealed>, UploadError> {
-    read_sealed(&*files::locate_as(places, id, kind)?.file, id, kind)
+    read_sealed(&*files::locate(places, id, kind, false)?.file, id, kind)
 }
 
 pub(super) fn read_sealed(

@@ -12,7 +12,7 @@ use holdfast_core::part_hashes::{PartHashes, Span};
 use holdfast_core::sometimes;
 use node_env::{Disk, tasks};
 
-use super::places::Place;
+use super::join::Links;
 use super::stored::{read_proved, read_range};
 use super::{LargeBody, Part, UploadError, Uploads};
 
@@ -37,13 +37,6 @@ enum Piece {
     Hashes(Vec<Hash>),
 }
 
-/// The links of one join.
-#[derive(Clone, Copy)]
-struct Links {
-    place: Place,
-    id: UploadId,
-}
-
 /// One chunk of the object whose hash is known.
 struct Sample {
     part: UploadId,
@@ -53,27 +46,25 @@ struct Sample {
 }
 
 impl Uploads {
-    /// The parts must be linked in `place`.
+    /// The parts must be linked.
     pub(super) async fn joined_tree(
         &self,
-        place: Place,
-        id: UploadId,
+        links: Links,
         parts: &[(UploadId, Part)],
     ) -> Result<Vec<Hash>, UploadError> {
         let _turn = self.joins.acquire().await;
-        let links = Links { place, id };
         let mut size = 0;
         let mut known = Vec::new();
         for (_, part) in parts {
             let kept = match part {
-                Part::Sealed(body) => self.part_hashes.lock().get(body),
+                Part::Sealed(body) => self.part_hashes(body),
                 Part::Inline(_) => None,
             };
             known.push(kept.filter(|hashes| Span::new(size, part.size()) == Some(hashes.span)));
             size += part.size();
         }
         if !self.is_sample_right(links, parts, &known).await? {
-            tracing::warn!(upload = %id, "a part does not match the hashes from its arrival, so every part is read");
+            tracing::warn!(upload = %links.id, "a part does not match the hashes from its arrival, so every part is read");
             known.fill(None);
         }
         sometimes!(known.iter().any(Option::is_some), "a join uses the hashes from a part's arrival");
@@ -114,7 +105,7 @@ impl Uploads {
         let disk = self.places.disk.clone();
         self.perform(move || {
             for (part, size) in sizes {
-                if disk.open(&links.place.link(part, links.id), false)?.len()? < size {
+                if disk.open(&links.path(part), false)?.len()? < size {
                     return Ok(false);
                 }
             }
@@ -131,7 +122,7 @@ impl Uploads {
         let work: Box<dyn FnOnce() -> Result<Piece, UploadError> + Send> = match step {
             Step::Known(piece) => Box::new(|| Ok(piece)),
             Step::Chunk { part, index } => Box::new(move || {
-                let link = disk.open(&links.place.link(part.upload, links.id), false)?;
+                let link = disk.open(&links.path(part.upload), false)?;
                 Ok(Piece::Bytes(read_proved(&*link, &part, index, Some(&checksums))?.bytes))
             }),
             Step::Edge { part, bytes, hash } => Box::new(move || {
@@ -160,7 +151,7 @@ impl Sample {
 
 impl Links {
     fn read(self, disk: &dyn Disk, part: UploadId, bytes: Range<u64>) -> Result<Bytes, UploadError> {
-        read_range(&*disk.open(&self.place.link(part, self.id), false)?, bytes)
+        read_range(&*disk.open(&self.path(part), false)?, bytes)
     }
 }
 

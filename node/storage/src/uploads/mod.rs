@@ -19,6 +19,7 @@ mod folder;
 mod footer;
 mod forms;
 mod join;
+mod joined_shard;
 mod joined_tree;
 mod kept_hashes;
 mod piece;
@@ -61,6 +62,7 @@ pub use error::UploadError;
 pub use footer::Footer;
 pub use forms::{BodyFiles, FileState, Kind};
 pub use join::Part;
+pub use joined_shard::ShardJoin;
 pub use piece::Piece;
 pub use shard_file::{ProvedPiece, shard_file_bytes};
 pub use verifier::Verifier;
@@ -326,8 +328,9 @@ impl Uploads {
         let places = self.places.clone();
         match self.footer(id).await {
             Err(damaged @ UploadError::Damaged(_)) => {
-                let read = move || Footer::of_manifest(&*files::open_manifest(&places, id)?).ok()?;
-                self.perform(move || read().map(Some).ok_or(damaged)).await
+                let read =
+                    move |kind| Footer::of_manifest(&*files::open_manifest(&places, id, kind)?).ok()?;
+                self.perform(move || Kind::ALL.into_iter().find_map(read).map(Some).ok_or(damaged)).await
             }
             footer => footer,
         }
@@ -338,7 +341,9 @@ impl Uploads {
         let places = self.places.clone();
         let kinds = self.kinds();
         let newest = move || {
-            kinds.filter_map(|kind| files::locate_as(&places, id, kind).ok()?.file.written_unix_ms()).max()
+            kinds
+                .filter_map(|kind| files::locate(&places, id, kind, false).ok()?.file.written_unix_ms())
+                .max()
         };
         self.perform(move || Ok(newest())).await.ok()?
     }
@@ -401,7 +406,7 @@ impl Uploads {
     async fn find(&self, id: UploadId, create: bool) -> Result<Arc<Upload>, UploadError> {
         let places = self.places.clone();
         let open = move || {
-            let located = files::locate(&places, id, create)?;
+            let located = files::locate(&places, id, Kind::Copy, create)?;
             let footer = Footer::read(&*located.file).map_err(|error| unread(0, &error))?;
             let len = footer.as_ref().map_or_else(|| located.file.len(), |footer| Ok(footer.size))?;
             Ok((located, footer, len))

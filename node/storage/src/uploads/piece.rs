@@ -109,6 +109,11 @@ impl Piece {
         &self.bytes
     }
 
+    /// The same piece in another body, where its chunk has this index and hash.
+    pub(super) fn moved_to(self, index: u64, hash: Hash) -> Self {
+        Self::new(self.position, index, Chunk { hash, ..self.chunk }, self.bytes)
+    }
+
     /// Whether both are of one chunk and one code.
     pub fn is_of_stripe(&self, other: &Self) -> bool {
         self.position.code == other.position.code && self.index == other.index && self.chunk == other.chunk

@@ -53,28 +53,36 @@ impl Place {
         if self == Self::Legacy { "joined".to_owned() } else { self.folder() }
     }
 
-    pub(super) fn file(self, id: UploadId) -> String {
-        format!("{}/{id}", self.folder())
+    pub(super) fn file(self, id: UploadId, kind: Kind) -> String {
+        format!("{}/{id}{}", self.folder(), suffix_of(kind))
     }
 
-    pub(super) fn file_as(self, id: UploadId, kind: Kind) -> String {
-        match kind {
-            Kind::Copy => self.file(id),
-            Kind::Shard => self.file(id) + SHARD_SUFFIX,
-        }
+    pub(super) fn manifest(self, id: UploadId, kind: Kind) -> String {
+        self.file(id, kind) + MANIFEST_SUFFIX
     }
 
-    pub(super) fn manifest(self, id: UploadId) -> String {
-        self.file(id) + MANIFEST_SUFFIX
-    }
-
-    pub(super) fn link(self, part: UploadId, id: UploadId) -> String {
-        format!("{}/{part}.{id}", self.link_folder())
+    /// It begins with the whole name of the part's file, and so has the same encryption key.
+    pub(super) fn link(self, part: UploadId, id: UploadId, kind: Kind) -> String {
+        format!("{}/{part}{}.{id}", self.link_folder(), suffix_of(kind))
     }
 
     /// The name of a manifest whose links are being made or removed.
-    pub(super) fn draft(self, id: UploadId) -> String {
-        self.link(id, id)
+    pub(super) fn draft(self, id: UploadId, kind: Kind) -> String {
+        self.link(id, id, kind)
+    }
+}
+
+/// The joined file that a file of this name is a link of.
+pub(super) fn owner_of_link(name: &str) -> Option<(UploadId, Kind)> {
+    let (part, id) = name.split_once('.')?;
+    let kind = if part.ends_with(SHARD_SUFFIX) { Kind::Shard } else { Kind::Copy };
+    Some((id.parse().ok()?, kind))
+}
+
+fn suffix_of(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Copy => "",
+        Kind::Shard => SHARD_SUFFIX,
     }
 }
 
@@ -207,7 +215,10 @@ mod tests {
     #[test]
     fn the_bin_of_an_upload_stays() {
         let id = UploadId(2);
-        assert_eq!(places_of(1).bin_of(id).file(id), "bodies/365/00000000000000000000000000000002");
+        assert_eq!(
+            places_of(1).bin_of(id).file(id, Kind::Copy),
+            "bodies/365/00000000000000000000000000000002"
+        );
     }
 
     #[test]

@@ -4,9 +4,11 @@ use holdfast_core::coding::Position;
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher};
 use node_env::DiskFile;
 
-use super::forms::sole_shard;
+use super::forms::{OpenShard, sole_shard};
 use super::stored::read_proved;
-use super::{Footer, LargeBody, Piece, Proved, UploadError, Uploads, files, shard_file, unsynced, verifier};
+use super::{
+    Footer, Kind, LargeBody, Piece, Proved, UploadError, Uploads, files, shard_file, unsynced, verifier,
+};
 
 impl Uploads {
     /// Reads a chunk or its piece from the device, and verifies it.
@@ -15,7 +17,7 @@ impl Uploads {
         let body = body.clone();
         self.perform(move || {
             let check = || match sole_shard(&places, &body)? {
-                Some((file, position)) => shard_file::check(&*file, position, &body, index),
+                Some(OpenShard { file, position, .. }) => shard_file::check(&*file, position, &body, index),
                 None => read_proved(&*files::open(&places, body.upload)?, &body, index, None).map(drop),
             };
             // One file may have taken the other's place meanwhile.
@@ -31,7 +33,7 @@ impl Uploads {
         let places = self.places.clone();
         let body = body.clone();
         self.perform(move || {
-            if let Some((file, position)) = sole_shard(&places, &body)? {
+            if let Some(OpenShard { file, position, .. }) = sole_shard(&places, &body)? {
                 let hash = ChunkHasher::new(index).update(&good.bytes).finish(body.shape().chunks() == 1);
                 shard_file::write_frame(&*file, &Piece::encode(position, index, hash, &good.bytes))?;
                 return write_proof(
@@ -60,8 +62,9 @@ impl Uploads {
         let places = self.places.clone();
         let body = body.clone();
         self.perform(move || {
-            if let Some((file, position)) = sole_shard(&places, &body)? {
-                return rewrite_end(&*file, &body, Some(position));
+            if let Some(OpenShard { file, position, .. }) = sole_shard(&places, &body)? {
+                let was_corrupt = rewrite_end(&*file, &body, Some(position))?;
+                return Ok(files::repair_extents(&places, body.upload, Kind::Shard)? || was_corrupt);
             }
             let file = match files::open(&places, body.upload) {
                 // The bytes are missing too, and come first.
@@ -69,7 +72,7 @@ impl Uploads {
                 file => file?,
             };
             let was_corrupt = rewrite_end(&*file, &body, None)?;
-            Ok(files::repair_extents(&places, body.upload)? || was_corrupt)
+            Ok(files::repair_extents(&places, body.upload, Kind::Copy)? || was_corrupt)
         })
         .await
     }

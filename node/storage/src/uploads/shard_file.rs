@@ -43,13 +43,17 @@ pub fn shard_file_bytes(code: Code, size: u64) -> u64 {
 
 /// Returns how many bytes it has written.
 pub(super) fn write_frame(file: &dyn DiskFile, piece: &Piece) -> io::Result<u64> {
-    let code = piece.position.code;
-    let bytes = frame_bytes(code, piece.chunk.len);
-    let mut frame = Vec::with_capacity(bytes as usize);
+    let frame = frame_of(piece);
+    file.write_at(frame_at(piece.position.code, piece.index), &frame).map(|()| frame.len() as u64)
+}
+
+pub(super) fn frame_of(piece: &Piece) -> Vec<u8> {
+    let bytes = frame_bytes(piece.position.code, piece.chunk.len) as usize;
+    let mut frame = Vec::with_capacity(bytes);
     frame.extend_from_slice(&piece.header());
     frame.extend_from_slice(piece.bytes());
-    frame.resize(bytes as usize, 0);
-    file.write_at(frame_at(code, piece.index), &frame).map(|()| bytes)
+    frame.resize(bytes, 0);
+    frame
 }
 
 /// The piece of a chunk of this length, if its checksum is right.

@@ -7,9 +7,9 @@ use holdfast_core::coding::Position;
 use node_env::DiskFile;
 
 use super::files::{self, Located};
-use super::forms::sole_shard;
+use super::forms::{OpenShard, sole_shard};
 use super::stored::read_proved;
-use super::{Footer, LargeBody, Uploads, shard_file};
+use super::{Footer, Kind, LargeBody, Uploads, shard_file};
 
 /// An open upload.
 pub struct Verifier {
@@ -28,8 +28,8 @@ impl Uploads {
         let places = self.places.clone();
         let named = body.clone();
         let open = move || match sole_shard(&places, &named)? {
-            Some((file, position)) => Ok((file, false, Some(position))),
-            None => files::locate(&places, named.upload, false)
+            Some(OpenShard { file, position, is_joined }) => Ok((file, is_joined, Some(position))),
+            None => files::locate(&places, named.upload, Kind::Copy, false)
                 .map(|Located { file, is_joined, .. }| (file, is_joined, None)),
         };
         let (file, is_joined, position) = match self.perform(open).await {

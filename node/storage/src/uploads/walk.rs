@@ -9,8 +9,8 @@ use node_env::Entries;
 use tokio::time::sleep;
 
 use super::files::{self, if_found};
-use super::places::{BINS, MANIFEST_SUFFIX, Place, SHARD_SUFFIX};
-use super::{Footer, UploadError, Uploads};
+use super::places::{BINS, MANIFEST_SUFFIX, Place, SHARD_SUFFIX, owner_of_link};
+use super::{Footer, Kind, UploadError, Uploads};
 use crate::disk::is_out_of_files;
 
 /// Names in a page.
@@ -50,6 +50,7 @@ pub struct Page {
 pub struct Links {
     /// The joined upload.
     pub id: UploadId,
+    kind: Kind,
     place: Place,
     paths: Vec<String>,
 }
@@ -106,11 +107,14 @@ impl Uploads {
                 if let Ok(id) = name.trim_end_matches(MANIFEST_SUFFIX).trim_end_matches(SHARD_SUFFIX).parse()
                 {
                     uploads.insert(id);
-                } else if let Some(id) = files::upload_of_link(&name) {
-                    links.entry((*place, id)).or_default().push(format!("{folder}/{name}"));
+                } else if let Some((id, kind)) = owner_of_link(&name) {
+                    links.entry((*place, id, kind)).or_default().push(format!("{folder}/{name}"));
                 }
             }
-            let links = links.into_iter().map(|((place, id), paths)| Links { id, place, paths }).collect();
+            let links = links
+                .into_iter()
+                .map(|((place, id, kind), paths)| Links { id, kind, place, paths })
+                .collect();
             Ok((Walk { folders, current }, Page { uploads, links }))
         };
         let (rest, page) = self.perform(list).await?;
@@ -122,9 +126,9 @@ impl Uploads {
     }
 
     /// Removes the links if their manifest is missing. Nobody else may change the upload meanwhile.
-    pub async fn remove_if_stray(&self, Links { id, place, paths }: Links) -> Result<(), UploadError> {
+    pub async fn remove_if_stray(&self, Links { id, kind, place, paths }: Links) -> Result<(), UploadError> {
         let places = self.places.clone();
-        self.perform(move || match if_found(places.disk.open(&place.manifest(id), false))? {
+        self.perform(move || match if_found(places.disk.open(&place.manifest(id, kind), false))? {
             Some(_) => Ok(()),
             None => files::remove_links(&places, place, &paths),
         })

@@ -7,6 +7,7 @@ mod binned_uploads;
 mod coded_uploads;
 mod crash_disk;
 mod index_elsewhere;
+mod joined_shards;
 mod joined_uploads;
 mod slow_disk;
 mod store_compaction;
