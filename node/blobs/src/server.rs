@@ -4,7 +4,7 @@ use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::coding::Position;
+use holdfast_core::coding::{Position, Replica};
 use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::hash_tree::HashTree;
 use holdfast_core::ids::{ObjectName, UploadId};
@@ -23,6 +23,7 @@ use tokio::time::timeout;
 
 use crate::aborted::Aborted;
 use crate::coding::holder::Holder;
+use crate::coding::replica_of;
 use crate::coding::stripe::{piece_from_wire, piece_to_wire};
 use crate::fetcher::ChunkFetcher;
 use crate::joiner::Joiner;
@@ -346,6 +347,14 @@ impl BlobServer {
                 self.blobs.unnamed.lock().on_held(body.upload);
             }
             return Ok(Reply::ReadChunk(Default::default()));
+        }
+        let is_coded = |replica: Replica| replica.position().is_some();
+        if self.blobs.files.has_shards()
+            && replica_of(&self.sealer.cluster, body.name.partition()).is_some_and(is_coded)
+            && let Some(ProvedPiece { piece, proof }) =
+                self.blobs.files.read_sole_piece(&body, asked.index).await
+        {
+            return Ok(Reply::Piece(piece_to_wire(&piece, &proof)));
         }
         let mut read = self.blobs.files.read(&body, asked.index).await;
         if self.blobs.files.has_shards() && matches!(read, Err(UploadError::Absent | UploadError::Damaged(_)))

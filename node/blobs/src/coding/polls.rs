@@ -62,9 +62,16 @@ impl Polls {
         };
         // Before the files: a deletion could otherwise begin and end between the two looks.
         let claim = if self.blobs.deletion_of(body.upload).is_some() { Claim::Deleting } else { Claim::Free };
-        let files = self.blobs.files.files_of(&body).await.map_err(|error| self.blobs.judged(error))?;
-        let file =
-            self.durable_form(&replica, &body, &files).await.filter(|_| !damage.has_upload(body.upload));
+        // Every voter asks every other about each put, just after the seal.
+        let file = match self.blobs.files.sealed_position(&body) {
+            Some(position) if Some(position) == replica.position() => Some(Form::Shard(position.slot)),
+            _ => {
+                let files =
+                    self.blobs.files.files_of(&body).await.map_err(|error| self.blobs.judged(error))?;
+                self.durable_form(&replica, &body, &files).await
+            }
+        };
+        let file = file.filter(|_| !damage.has_upload(body.upload));
         Ok(vote(replica.holds(config, &LocalBody { file, claim, ..LocalBody::default() }), None))
     }
 

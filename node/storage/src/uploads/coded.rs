@@ -87,6 +87,20 @@ impl Uploads {
         .await
     }
 
+    /// As [`Self::read_piece`] where the shard is the upload's only file, in one turn at the disk. `None` in every other case.
+    pub async fn read_sole_piece(&self, body: &LargeBody, index: u64) -> Option<ProvedPiece> {
+        let places = self.places.clone();
+        let body = body.clone();
+        let read = move || {
+            let Err(UploadError::Absent) = files::open(&places, body.upload) else { return Ok(None) };
+            let Some(OpenShard { file, position, .. }) = sealed_shard(&places, &body)? else {
+                return Ok(None);
+            };
+            shard_file::read_proved(&*file, position, &body, index).map(Some)
+        };
+        self.perform(read).await.ok().flatten()
+    }
+
     /// Errors unless every piece of the sealed shard is intact on the device.
     pub async fn verify_shard(&self, body: &LargeBody) -> Result<(), UploadError> {
         let places = self.places.clone();

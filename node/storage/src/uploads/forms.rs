@@ -84,6 +84,12 @@ impl Uploads {
         Some(self.opened_as(body.upload, kind)?.sealed.get() == Some(body))
     }
 
+    /// The position of the body's shard, if this process has sealed it and still has it open. It asks no disk.
+    pub fn sealed_position(&self, body: &LargeBody) -> Option<Position> {
+        let shard = self.opened_as(body.upload, Kind::Shard)?;
+        shard.position.get().copied().filter(|_| shard.sealed.get() == Some(body))
+    }
+
     /// Whether every chunk of the full copy has arrived, so that sealing it fetches nothing.
     pub async fn has_all_chunks(&self, body: &LargeBody) -> bool {
         let upload = self.coming(body.upload, false).await;
