@@ -7,10 +7,11 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { Admin } from "../../client-wasm/js/dist/admin.js";
-import { assertPlanted, attempt, KEY, plant, readable, secret, writeKeys } from "../encryption/folders.mjs";
+import { assertPlanted, attempt, KEY, plant, putInParts, readable, s3, secret, writeKeys } from "../encryption/folders.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB, Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
+import { uploadFiles } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { noise, sharp } from "../images/pictures.mjs";
 import { destroy, filesOf, startCoded, storedBytes, Written } from "./cluster.mjs";
@@ -36,6 +37,10 @@ test("an encrypted cluster of 4+2 serves every feature without two of its disks"
   const chunked = randomBytes(5 * MIB + 3);
   await server.cli.put("b/chunked", chunked);
   written.bodies.set("b/chunked", chunked);
+  const parts = [5 * MIB, 6 * MIB, MIB + 9].map((size) => randomBytes(size));
+  await putInParts((method, query, body) => s3(server).send(method, `/b/linked?${query}`, { body }), parts);
+  written.bodies.set("b/linked", Buffer.concat(parts));
+  assert(servers.every(({ folder }) => uploadFiles(folder).some((path) => path.endsWith("-shard.joined"))));
   const picture = await noise(900, 900).png().toBuffer();
   assert(picture.length > MIB);
   await server.put("b/picture", picture, { "content-type": "image/png" });

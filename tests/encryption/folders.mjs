@@ -45,9 +45,14 @@ export async function plant(node) {
     return answer;
   }
   for (const [name, body] of Object.entries(BODIES)) await send("PUT", name, body);
-  const upload = `joined?uploadId=${(await send("POST", "joined?uploads")).body.match(/<UploadId>([^<]+)/)[1]}`;
+  await putInParts((method, query, body) => send(method, `joined?${query}`, body), PARTS);
+}
+
+/** `send` takes a method, a query and a body, and sends them to the object's path. */
+export async function putInParts(send, parts) {
+  const upload = `uploadId=${(await send("POST", "uploads")).body.match(/<UploadId>([^<]+)/)[1]}`;
   let list = "";
-  for (const [at, part] of PARTS.entries()) {
+  for (const [at, part] of parts.entries()) {
     const { etag } = (await send("PUT", `${upload}&partNumber=${at + 1}`, part)).headers;
     list += `<Part><PartNumber>${at + 1}</PartNumber><ETag>${etag}</ETag></Part>`;
   }
