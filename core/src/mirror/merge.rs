@@ -3,7 +3,7 @@
 //! It sees each entry only as a digest, so it treats all kinds alike. `here` is the cluster that changes, and `there` is its
 //! source or a backup.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -50,6 +50,9 @@ pub struct Base {
     pub version: String,
     /// By names such as `key ID`.
     pub entries: BTreeMap<String, Agreed>,
+    /// The names whose agreements are void, and have not crossed since. Such an entry is not new, even if one side lacks it.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "BTreeSet::is_empty"))]
+    pub voided: BTreeSet<String>,
 }
 
 /// Whose entry counts.
@@ -142,22 +145,31 @@ impl Base {
             return;
         }
         if other.epoch > self.epoch {
-            *self = Self { epoch: other.epoch, ..Self::default() };
+            self.begin_epoch(other.epoch);
         }
+        self.voided.extend(other.voided);
         for (name, agreed) in other.entries {
             if self.entries.get(&name).is_none_or(|own| own.revision < agreed.revision) {
                 self.entries.insert(name, agreed);
             }
         }
+        self.voided.retain(|name| !self.entries.contains_key(name));
     }
 
     /// A side has gone back in time. Its old entries would look like new changes, so they must become conflicts.
     pub fn forget(&mut self) {
-        *self = Self { epoch: self.epoch.saturating_add(1), ..Self::default() };
+        self.begin_epoch(self.epoch.saturating_add(1));
+    }
+
+    fn begin_epoch(&mut self, epoch: u64) {
+        let Self { entries, mut voided, .. } = core::mem::take(self);
+        voided.extend(entries.into_keys());
+        *self = Self { epoch, voided, ..Self::default() };
     }
 
     /// The sender's entry has crossed, whoever has won. `stored_as` is its digest here, if it had to be adapted.
     pub fn on_crossed(&mut self, name: String, there: Side, stored_as: Option<u64>) {
+        self.voided.remove(&name);
         let agreed = self.entries.entry(name).or_default();
         if !agreed.is_unchanged(there) || stored_as.is_some() {
             *agreed = Agreed {
@@ -223,6 +235,8 @@ mod tests {
         assert_eq!(own, later);
         own.forget();
         own.learn(later);
-        assert!(own.entries.is_empty());
+        assert!(own.entries.is_empty() && own.voided.contains("x"));
+        own.on_crossed("x".into(), on(3), None);
+        assert!(own.voided.is_empty());
     }
 }

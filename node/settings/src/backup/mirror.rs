@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use holdfast_core::access::{BucketPolicy, loosens};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::BucketName;
-use holdfast_core::mirror::merge::{Base, Side, Winner, is_earlier};
+use holdfast_core::mirror::merge::{Agreed, Base, Side, Winner, is_earlier};
 use holdfast_proto::v1;
 use holdfast_proto::v1::import_settings_response::Item;
 use holdfast_proto::v1::mirror_change::Prefer;
@@ -72,6 +72,12 @@ impl Export {
             standbys.map(|(name, _)| name.clone()).collect()
         };
         let mut base = asked.base(document, target.data_key)?;
+        let stored = document.bases.get(&base_name(&asked.own_id, &change.source));
+        if base.epoch > stored.map_or(0, |stored| stored.epoch) {
+            // A rollback may have brought back a bucket that both sites had deleted, and so no longer had a base for.
+            let labels = self.buckets.iter().map(|(name, bucket)| bucket.label(name));
+            base.voided.extend(labels.filter(|label| !base.entries.contains_key(label)));
+        }
         for name in &buckets {
             let is_created = created.contains(&name) && !asked.used.contains(name);
             self.add_bucket(name, is_created, document, &mut base, asked);
@@ -115,10 +121,8 @@ impl Export {
                 false => base.epoch == 0,
             };
             // Deleting the bucket here has withdrawn whatever access it gave, so only the operator may bring that back.
-            let was_set = base
-                .entries
-                .get(&id)
-                .is_some_and(|agreed| agreed.digests.first().copied() != side_of(&default).digest());
+            let is_set = |agreed: &Agreed| agreed.digests.first().copied() != side_of(&default).digest();
+            let was_set = base.voided.contains(&id) || base.entries.get(&id).is_some_and(is_set);
             let is_withdrawn = was_set && self.buckets.get(name).is_some_and(gives_access);
             let is_unset = is_new && !is_withdrawn && document.buckets.get(name) == Some(&default);
             base.on_crossed(id, if is_unset { side_of(&default) } else { Side::Unknown }, None);
