@@ -217,8 +217,9 @@ impl Settings {
     }
 
     fn request(&self, change: MirrorChange, saved: &Saved, answer: &Answer) -> ImportSettingsRequest {
-        // Nodes compare marks only by size, and the mark of another history may be the higher one.
-        let is_other_history = answer.mark > saved.mark && saved.is_later_than(answer);
+        // Nodes compare marks only by size, and the mark of another history may be the higher one. Nor may the base keep the
+        // snapshot's mark: a second rollback to that snapshot would go unnoticed.
+        let is_other_history = saved.is_later_than(answer);
         let change = MirrorChange {
             prefer: self.run.options.prefer.into(),
             discards_own: self.run.options.discard_target_changes,
