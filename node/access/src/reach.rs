@@ -89,7 +89,9 @@ impl Reach {
         if self.version.as_ref().is_some_and(|only| **only != version) {
             return Err(VERSION_GONE);
         }
-        if self.hash.as_ref().zip(object).is_some_and(|(only, object)| **only != object.hash) {
+        // A delete marker has the hash of an empty file.
+        let is_other = |(only, object): (&Hash, &Object)| *only != object.hash || object.is_marker();
+        if self.hash.as_deref().zip(object).is_some_and(is_other) {
             return Err(Error::new(Code::NotFound, "the shared file was replaced, renamed or deleted"));
         }
         let is_covered = object.is_none_or(|object| self.covers_object(object));
