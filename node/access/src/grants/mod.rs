@@ -70,7 +70,11 @@ impl<'a> Grants<'a> {
     pub async fn create(&self, request: v1::CreateGrantRequest) -> Result<v1::Grant, Error> {
         let (name, pin) =
             (ObjectName::new(&request.bucket, &request.path)?, parse_view(&request.pin_version, "")?.version);
-        let mut stored = self.draft(request).await?;
+        // An outdated cache would refuse an issuer or a claim that has been configured since.
+        let bucket = &self.store.bucket;
+        self.authorizer.settings_for_write(self.context, bucket).await?;
+        let confirmed = Self::for_call(self.authorizer, self.limiter, self.context, bucket.as_str()).await?;
+        let mut stored = confirmed.draft(request).await?;
         let id = &stored.shown.id;
         if self.store.get(id).await?.unchanged == Condition::IfAbsent {
             if !stored.shown.path.ends_with('/') {
