@@ -298,7 +298,7 @@ impl Restorer<'_> {
                     observer.on_warning(&match entry.version_id {
                         None => format!("{} is newer in the cluster, and stays", entry.name()),
                         Some(_) => {
-                            format!("{} is left out: the key has later versions in the cluster", entry.name())
+                            format!("{} is left out: the key has later versions in the cluster, or had them before a purge", entry.name())
                         }
                     });
                 }

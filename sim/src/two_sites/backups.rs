@@ -130,9 +130,16 @@ impl History {
             "the dry run of a restore has changed objects".to_owned()
         })?;
         let done = run(site, &chosen, options.clone(), &planned).await?;
-        let [shown, made] = [&preview, &done]
-            .map(|it| (it.restored, it.failed, &it.settings, &it.changes, it.grants.len(), it.links.len()));
-        ensure(shown == made, "preview", || format!("a restore announced {preview:?}, and did {done:?}"))?;
+        let [shown, made] = [&preview, &done].map(|it| {
+            (it.restored + it.newer, it.failed, &it.settings, &it.changes, it.grants.len(), it.links.len())
+        });
+        // No listing shows that a purged version has used an id up.
+        let saved = chosen.onwards[0].objects.iter();
+        let blocked = saved.filter(|it| it.id != "null" && site.has_purged(&it.key, &before)).count() as u64;
+        let is_as_counted = (done.restored..=done.restored + blocked).contains(&preview.restored);
+        ensure(shown == made && is_as_counted, "preview", || {
+            format!("a restore announced {preview:?}, and did {done:?}")
+        })?;
         fire("sites-restored", done.restored);
         let after = site.objects().await?;
         let left = bodies(&after);

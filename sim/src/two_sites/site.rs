@@ -9,6 +9,7 @@ use holdfast::{Client, Code};
 use holdfast_core::ids::ObjectName;
 use http::Request;
 use node::objects::{Principal, RequestContext};
+use parking_lot::Mutex;
 
 use super::record::Known;
 use super::{BUCKETS, Checked, unexpected};
@@ -32,6 +33,8 @@ pub(super) struct Site {
     pub(super) released: BTreeSet<[u8; 32]>,
     /// This site has deleted the plain bucket since it last crossed. One that it creates under that name is not the other site's.
     pub(super) has_own_bucket: bool,
+    /// Each key and version id that was ever listed here.
+    listed: Mutex<BTreeSet<(String, String)>>,
 }
 
 pub(super) struct Snapshot {
@@ -82,6 +85,7 @@ impl Site {
             known: Known::new(),
             released: BTreeSet::new(),
             has_own_bucket: false,
+            listed: Mutex::default(),
         };
         site.wait_until_ready(world);
         site
@@ -134,7 +138,14 @@ impl Site {
                 is_held: version.legal_hold,
             }));
         }
+        self.listed.lock().extend(all.iter().map(|stored| (stored.key.clone(), stored.id.clone())));
         Ok(all)
+    }
+
+    /// Whether a numbered version of the key was here, and is not among those of `now`.
+    pub(super) fn has_purged(&self, key: &str, now: &[Stored]) -> bool {
+        let is_gone = |id: &String| id != "null" && now.iter().all(|it| it.key != key || it.id != *id);
+        self.listed.lock().iter().any(|(listed, id)| listed == key && is_gone(id))
     }
 
     pub(super) async fn standbys(&self) -> Checked<Vec<String>> {
