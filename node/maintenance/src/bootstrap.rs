@@ -74,16 +74,19 @@ impl Bootstrap {
     /// Makes the first layout once enough nodes are registered; gives a registry that was emptied, or restored from an
     /// older copy, the layout that this node knows.
     pub(crate) async fn run(self: Arc<Self>) {
-        if let Some(code) = self.code
-            && self.cluster.view().is_some_and(|view| view.layout.code != Some(code))
-        {
-            tracing::warn!(
-                "the setting coding = {code} applies only to a new cluster: `holdfast cluster apply --coding {code}` converts this one"
-            );
-        }
+        let mut unchecked_code = self.code;
         let mut views = self.cluster.registry.view();
         let mut waits = REJOIN_EVERY.0;
         loop {
+            // Another node may write the first layout, and one of an older release knows no code.
+            if let Some(view) = self.cluster.view()
+                && let Some(code) = unchecked_code.take().filter(|code| view.layout.code != Some(*code))
+            {
+                tracing::warn!(
+                    "the setting coding = {code} is not in effect, since it applies only to a new cluster's first layout: \
+                     `holdfast cluster apply --coding {code}` converts the cluster"
+                );
+            }
             let seen = views.borrow_and_update().clone();
             let tried = self.bootstrap(&seen).await;
             Workers::did("checked the registry's layout");
