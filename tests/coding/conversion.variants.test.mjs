@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { assertPlanted, convert, plant, readable, secret, writeKeys } from "../encryption/folders.mjs";
 import { Scope } from "../harness/scope.mjs";
-import { startServers } from "../harness/server.mjs";
+import { MIB, startServers } from "../harness/server.mjs";
 import { codingFlags, destroy, shardsOf, startCoded, untilFiles, untilHealthy, Written } from "./cluster.mjs";
 
 test("a cluster converts in both directions over kills", async (t) => {
@@ -38,6 +38,28 @@ test("a cluster converts in both directions over kills", async (t) => {
   }
   await destroy(servers[5]);
   await written.assertReadable(server, "without a disk");
+});
+
+test("a conversion under overwrites reports no corruption", async (t) => {
+  const servers = await startCoded(Scope.of(t), "2+1");
+  const written = new Written();
+  let isConverting = true;
+  async function overwrite(server, number) {
+    for (let round = 0; isConverting && round < 1500; round++) {
+      await written.put(server, `b/${number}-${round % 20}`, MIB + 1);
+      await sleep(200);
+    }
+  }
+  const writers = Promise.all(servers.map(overwrite));
+  for (const code of ["off", "2+1", "off"]) {
+    await sleep(2000);
+    await servers[0].cli.run("cluster", "apply", ...codingFlags(code));
+    await untilHealthy(servers, "--rebalanced");
+  }
+  isConverting = false;
+  await writers;
+  for (const server of servers) assert.equal(await server.metric("store_integrity_errors_total"), 0, server.name);
+  await written.assertReadable(servers[0], "after the conversions");
 });
 
 test("`folder encrypt` converts a disk's shards", async (t) => {

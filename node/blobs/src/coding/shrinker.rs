@@ -31,7 +31,11 @@ impl Shrinker<'_> {
         let files = blobs.files.files_of(body).await?;
         let form = self.holder.polls.durable_form(replica, body, &files).await;
         if !replica.covers(form) {
-            self.repair.on_damaged(body.clone(), 0, &UploadError::Absent);
+            // A conversion or a move asks for another file than the intact one, and restores that in its own time.
+            let is_due = files.position.is_none() || replica.place().must_catch_up().is_empty();
+            if is_due {
+                self.repair.on_damaged(body.clone(), 0, &UploadError::Absent);
+            }
             return Ok(false);
         }
         let excess = match replica.position() {
