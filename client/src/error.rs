@@ -17,6 +17,7 @@ struct Inner {
     error: CoreError,
     op_id: Option<OpId>,
     request_id: Option<String>,
+    last_code: Option<Code>,
     /// No attempt has reached a node.
     is_unsent: bool,
 }
@@ -48,6 +49,11 @@ impl Error {
     /// Names the request in the log of the node that answered last. `None`: no node did.
     pub fn request_id(&self) -> Option<&str> {
         self.0.request_id.as_deref()
+    }
+
+    /// What the last attempt failed with, if the client itself has ended the call. The outcome of a lost request stays unknown if its retry is denied.
+    pub fn last_code(&self) -> Option<&Code> {
+        self.0.last_code.as_ref()
     }
 
     /// The same, from a response with these headers.
@@ -131,6 +137,7 @@ impl Error {
             reason: None,
         });
         error.0.is_unsent = failure == Failure::Unavailable;
+        error.0.last_code = last.map(|last| last.last_code().unwrap_or(last.code()).clone());
         error.caused_by(last)
     }
 
@@ -167,7 +174,7 @@ impl std::error::Error for Error {}
 
 impl From<CoreError> for Error {
     fn from(error: CoreError) -> Self {
-        Self(Box::new(Inner { error, op_id: None, request_id: None, is_unsent: false }))
+        Self(Box::new(Inner { error, op_id: None, request_id: None, last_code: None, is_unsent: false }))
     }
 }
 

@@ -48,6 +48,8 @@ pub(crate) struct Call {
     span: Span,
     /// The first error that tells of an outage.
     failure: Option<(Code, String)>,
+    /// See [`on_rivals`].
+    rivals: usize,
 }
 
 impl Call {
@@ -62,6 +64,7 @@ impl Call {
             layout_version,
             span,
             failure: None,
+            rivals: 0,
         }
     }
 
@@ -101,7 +104,9 @@ impl Call {
             error.code(),
             Code::Unavailable | Code::Timeout | Code::OutcomeUnknown | Code::DiskFull | Code::Integrity
         );
-        if is_outage && self.failure.is_none() {
+        // The cluster has answered the retry of a lost request.
+        let is_denied = matches!(error.last_code(), Some(Code::Unauthenticated | Code::Forbidden));
+        if is_outage && !is_denied && self.failure.is_none() {
             self.failure = Some((error.code().clone(), error.to_string()));
             self.span.ended = now();
         }
@@ -120,6 +125,12 @@ impl Call {
 /// The current operation has met an error.
 pub(crate) fn on_error(error: &holdfast::Error) {
     let _outside_an_operation = CURRENT.try_with(|call| call.borrow_mut().on_error(error));
+}
+
+/// The current operation has run during `own`, on a key that the history does not cover and that had these `calls`.
+pub(crate) fn on_rivals(own: Span, calls: &[Span]) {
+    let rivals = calls.iter().filter(|call| call.overlaps(own.with_lead(CLOCK_SKEW))).count();
+    let _outside_an_operation = CURRENT.try_with(|call| call.borrow_mut().rivals = rivals);
 }
 
 /// The current operation calls only this node.
@@ -193,7 +204,7 @@ impl Call {
     fn may_be_forgotten(&self, ops: &[Op], early_purges: &BTreeSet<Partition>) -> bool {
         let has_other_failure = self.failure.as_ref().is_some_and(|(code, _)| *code != Code::OutcomeUnknown);
         let Some(key) = self.key.as_ref().filter(|_| self.is_write && !has_other_failure) else {
-            return false;
+            return !has_other_failure && self.rivals > REMEMBERED;
         };
         let writes = || ops.iter().filter(|op| op.key == *key && op.action != Action::Read);
         let span_of = |op: &Op| Span { began: op.began, ended: op.ended.unwrap_or(Duration::MAX) };

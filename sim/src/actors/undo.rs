@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::patiently;
 use super::version_model::{Fate, Put, RETENTION, Stack, VERSIONS, Wrong};
+use crate::availability;
 use crate::client::SimClient;
 use crate::cluster_node::ADMIN_KEY;
 use crate::excuses::{Check, Excuse};
@@ -70,7 +71,26 @@ impl Undo {
         mut random: Random,
     ) -> Result<(), Wrong> {
         let client = &client.any(&mut random);
-        let name @ (bucket, key) = KEYS[random.pick(&[0, 0, 0, 0, 1, 2, 2, 3, 3])];
+        let name = KEYS[random.pick(&[0, 0, 0, 0, 1, 2, 2, 3, 3])];
+        let own = self.stack(name, |stack| {
+            stack.calls.push(Span { began: now(), ended: Duration::MAX });
+            stack.calls.len() - 1
+        });
+        let called = self.call_on(client, name, bytes, random).await;
+        self.stack(name, |stack| {
+            stack.calls[own].ended = now();
+            availability::on_rivals(stack.calls[own], &stack.calls);
+        });
+        called
+    }
+
+    async fn call_on(
+        &self,
+        client: &Client,
+        name @ (bucket, key): Name,
+        bytes: usize,
+        mut random: Random,
+    ) -> Result<(), Wrong> {
         match random.below(24) {
             _ if bytes > 1 << 20 => self.put(client, name, bytes, &mut random).await,
             0..8 => self.put(client, name, bytes, &mut random).await,

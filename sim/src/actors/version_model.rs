@@ -26,6 +26,8 @@ pub(super) struct Stack {
     purged: BTreeMap<String, Duration>,
     /// From when to when a lock protects a version.
     locks: Vec<(String, Span)>,
+    /// When each call on the key has run.
+    pub(super) calls: Vec<Span>,
     /// The restores and rewinds, with the body that each may have written again. `None`: any.
     repeats: Vec<(Span, Option<[u8; 32]>)>,
 }
@@ -124,7 +126,7 @@ impl Stack {
                 false => Excuse::ClockSkew
                     .passes(Check { holds, is_excused: (fate.stays_for..fate.age).contains(&age) }),
             };
-            let repeats = self.repeats_of(hash).count();
+            let repeats = self.repeats_of(hash).count() + self.rewound_again(hash);
             let is_once = Check { holds: count <= 1, is_excused: repeats > 0 && count <= 1 + repeats };
             if !is_kept || !Excuse::RepeatedBody.passes(is_once) {
                 return Err((
@@ -170,6 +172,17 @@ impl Stack {
     }
 
     /// The calls that may have written this body again.
+    /// A rewind repeats a page whose answer it has not got, and then undoes the puts that have come between.
+    fn rewound_again(&self, hash: &[u8; 32]) -> usize {
+        let written = self.puts[hash].span.began;
+        let rewinds = self.repeats.iter().filter(|(span, body)| body.is_none() && written <= span.ended);
+        let puts_during = |rewind: Span| {
+            let is_between = |put: &&Put| rewind.began < put.span.ended && put.span.began < rewind.ended;
+            self.puts.iter().filter(|(other, put)| *other != hash && is_between(put)).count()
+        };
+        rewinds.map(|(span, _)| puts_during(*span)).sum()
+    }
+
     fn repeats_of(&self, hash: &[u8; 32]) -> impl Iterator<Item = Span> {
         let written = self.puts.get(hash).map_or(Duration::MAX, |put| put.span.began);
         let fits = move |(span, body): &&(Span, Option<[u8; 32]>)| {
