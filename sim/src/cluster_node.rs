@@ -72,6 +72,8 @@ pub(crate) struct ProcessEnd {
     pub(crate) failures: u64,
     /// The last one has come as far as serving clients.
     pub(crate) has_served: bool,
+    /// The last one that has ended failed before it served, and none has served since.
+    pub(crate) cannot_start: bool,
     /// Asks the running one to stop.
     pub(crate) stop: CancellationToken,
     /// Hands the running one a changed secrets file.
@@ -217,7 +219,11 @@ impl NodePlace {
         let capacity = self.settings.capacity.expect("a simulated disk has no size to detect");
         let served = serve_on(host, env, registry, &self.settings, capacity, stop).await;
         self.trace.line(format_args!("{}: the process ends: {served:?}", self.name));
-        self.end.lock().ended = Some(served.map_err(|error| error.to_string()));
+        {
+            let mut end = self.end.lock();
+            end.cannot_start = served.is_err() && !end.has_served;
+            end.ended = Some(served.map_err(|error| error.to_string()));
+        }
         self.fabric.want_driver();
     }
 }
@@ -271,6 +277,7 @@ impl Witness for Ear {
     fn sees_apis(&self, [api, admin]: [Arc<dyn Any + Send + Sync>; 2]) {
         let (api, admin) = api.downcast().ok().zip(admin.downcast().ok()).expect("they are of these types");
         self.place.end.lock().has_served = true;
+        self.place.end.lock().cannot_start = false;
         *self.place.apis.lock() = (Arc::downgrade(&api), Arc::downgrade(&admin));
     }
 
@@ -311,7 +318,7 @@ impl NodePlace {
         if let Some(process) = self.fabric.process(self.host) {
             process.freeze();
         }
-        self.end.lock().has_served = false;
+        self.end.lock().cannot_start = true;
         self.end.lock().ended = Some(Err("its disk has lost what it had acknowledged".to_owned()));
         self.fabric.want_driver();
     }

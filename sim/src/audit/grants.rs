@@ -188,10 +188,11 @@ async fn change_role(
     let holds_grant = rights.to_all("grant").is_ok();
     let rules = if edits {
         let is_named = loan.is_for(model, who.role) && !matches!(loan.to, Some(Recipient::Group { .. }));
+        let is_lent = verbs.iter().any(|verb| rights.to(verb).is_ok_and(|it| it.through.is_some()));
         Stored::Loan(at)
             .remade(model, who, loan.path, &verbs, None)
             .filter(|rules| Stored::Loan(at).is_within_limits(model, who, loan.path, rules))
-            .filter(|_| holds_grant && loan.link.hash.is_none() && !is_named)
+            .filter(|_| holds_grant && loan.link.hash.is_none() && !is_named && !is_lent)
     } else {
         (holds_grant || loan.link.maker == who.role).then(|| loan.link.rules.clone())
     };

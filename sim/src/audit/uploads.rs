@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::condition::Condition;
+use holdfast_core::error::Code;
 use holdfast_core::ids::UploadId;
 use holdfast_proto::v1;
 use node::objects::{Completion, NewBody, NewChunk, Put, Trailer, Uploaded, new_upload};
@@ -57,7 +58,11 @@ pub(super) async fn put_large(turn: &mut Turn<'_>) -> Checked {
         for (index, chunk) in (0..).zip(item.body.chunks(CHUNK)) {
             if !there.iter().any(|range| range.contains(&index)) {
                 let chunk = NewChunk { index, bytes: item.body.slice_ref(chunk), hash: None };
-                s.api.write_chunk(&s.context, name.real(), upload, chunk).await?;
+                match s.api.write_chunk(&s.context, name.real(), upload, chunk).await {
+                    // An earlier attempt has completed it, and the listing came from a replica that missed that. The put tells.
+                    Err(error) if s.retry && error.code == Code::Invalid => break,
+                    written => _ = written?,
+                }
             }
         }
         let uploaded = Uploaded { upload, size: item.shown.size, hash: blake3::hash(&item.body).into() };

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast::Condition;
+use holdfast_core::term::Term;
 use tokio::time::Instant;
 
 use super::{Failure, Run, SWEPT_WITHIN};
@@ -70,9 +71,26 @@ impl Run<'_> {
         if !self.world.must_serve() || !plays("healing: a write for all replicas".to_owned()) {
             return Ok(());
         }
+        let (first_term, replicated) = self.write_to_all();
+        if replicated.is_ok() {
+            return Ok(());
+        }
+        // A replica that has promised a lost candidate's term refuses one write, and so makes the leader begin a new term.
+        let (second_term, again) = self.write_to_all();
+        if first_term.zip(second_term).is_some_and(|(first, second)| first != second) {
+            again
+        } else {
+            replicated
+        }
+    }
+
+    /// Returns the term of the write, and whether every replica has it soon.
+    fn write_to_all(&mut self) -> (Option<Term>, Result<(), Failure>) {
         let began = self.world.now();
-        drop(self.world.call("c0", async |client| client.put(&key_name(0), Condition::Always, 0).await));
-        self.await_equal_replicas(Span::since(began).with_lead(SETTLES_WITHIN))
+        let written =
+            self.world.call("c0", async |client| client.put(&key_name(0), Condition::Always, 0).await);
+        let replicated = self.await_equal_replicas(Span::since(began).with_lead(SETTLES_WITHIN));
+        (written.ok().map(|version| version.0.term), replicated)
     }
 
     /// A fault during `excusing` may have made a replica miss a write.

@@ -240,10 +240,7 @@ impl World {
 
     /// Whether a node is beyond repair: its disk has destroyed data, and it cannot start, or too few replicas are left to restore that.
     pub(crate) fn has_lost_node(&self) -> bool {
-        let is_lost = |place: &NodePlace| {
-            let end = place.end.lock();
-            place.disk.has_destroyed() && matches!(end.ended, Some(Err(_))) && !end.has_served
-        };
+        let is_lost = |place: &NodePlace| place.disk.has_destroyed() && place.end.lock().cannot_start;
         self.nodes.values().any(is_lost) || self.is_hopeless()
     }
 
