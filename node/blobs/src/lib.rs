@@ -204,6 +204,9 @@ impl Blobs {
             Ok(files) => Some(Held { local: &self.local, body, files, _storing: storing, _claim }),
             Err(error) => {
                 tracing::debug!(name = %body.name, %error, "a record waits for its bytes");
+                if arriving.holding != Holding::Copy {
+                    self.repair.on_missed(body.name.partition());
+                }
                 None
             }
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::coding::Arrival;
-use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::ids::{ObjectName, Partition, UploadId};
 use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
 use holdfast_core::sometimes;
@@ -137,7 +137,9 @@ pub struct BlobRepair {
     repairs: Arc<Semaphore>,
     /// The chunks that wait for repair.
     pub damage: Damage,
-    /// New damage was found.
+    /// The partitions in which this replica has refused a proposal for lack of its body.
+    missed: Mutex<PartitionSet>,
+    /// New damage was found, or a body was missed.
     pub found: Notify,
 }
 
@@ -152,6 +154,7 @@ impl BlobRepair {
     ) -> Self {
         Self {
             damage: Damage::default(),
+            missed: Mutex::default(),
             found: Notify::default(),
             disk,
             store,
@@ -247,6 +250,16 @@ impl BlobRepair {
     /// Whether it is known that no record of the own replica names these bytes any more.
     pub async fn is_replaced(&self, body: &LargeBody) -> bool {
         self.blobs.named(&body.name, body.upload).await.is_ok_and(|named| named.as_ref() != Some(body))
+    }
+
+    pub(crate) fn on_missed(&self, partition: Partition) {
+        self.missed.lock().insert(partition);
+        self.found.notify_one();
+    }
+
+    /// The partitions that have missed a body since the last call. They are not complete here until a comparison says so.
+    pub fn take_missed(&self) -> PartitionSet {
+        std::mem::take(&mut self.missed.lock())
     }
 
     /// Somebody has asked for a chunk that is damaged here.

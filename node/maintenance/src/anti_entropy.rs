@@ -189,6 +189,7 @@ impl AntiEntropy {
     async fn compare_once(&self, rounds: &mut Rounds) -> bool {
         let Some(view) = self.cluster.view() else { return false };
         self.store.mend_if_due();
+        self.forget_missed();
         let (began, own) = (Instant::now(), self.store.digests());
         let all = rounds.all_asked.is_none_or(|at| at.elapsed() >= EVERY.get());
         if all {
@@ -275,6 +276,12 @@ impl AntiEntropy {
             self.rebalancer.wake();
         }
         lacks_there || !(&held - &self.complete_here(&self.census.lock())).is_empty()
+    }
+
+    /// A digest that differs once is usually a write under way, but not where this replica has refused one.
+    fn forget_missed(&self) {
+        let mut census = self.census.lock();
+        census.complete = &census.complete - &self.corruption.large.take_missed();
     }
 
     async fn compare_keys(

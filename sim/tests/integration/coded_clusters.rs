@@ -79,6 +79,21 @@ scenario!(shards_are_deleted_while_a_voter_is_away, coded("4+2", 6), |world| {
     settle(world, Files { copies: 0, shards: 0 });
 });
 
+scenario!(
+    a_full_disk_that_misses_its_shard_degrades_the_partition_at_once,
+    WorldOptions { reserve: 1 << 20, ..coded("2+1", 3) },
+    |world| {
+        world.wait_whole();
+        world.disk("n2").set_capacity(Some(world.disk("n2").used() + (1 << 19)));
+        world.run_for(Duration::from_secs(3));
+        world.call("c0", async |client| client.put(KEYS[0], Condition::Always, BYTES).await.unwrap());
+        world.run_for(Duration::from_secs(2));
+        assert_eq!(status(world).partitions.unwrap().whole, 1023);
+        world.disk("n2").set_capacity(None);
+        settle(world, Files { copies: 0, shards: 3 });
+    }
+);
+
 scenario!(deleted_full_copies_do_not_await_shrinking, coded("2+1", 3), |world| {
     world.wait_whole();
     world.kill("n2");
