@@ -101,7 +101,7 @@ impl Finder<'_> {
         for (id, footer) in found {
             if blobs.is_named(id, footer.as_ref()).await {
                 named.push(id);
-                footer.inspect(|footer| blobs.review(id, footer));
+                Box::pin(blobs.review(id, footer.as_ref())).await;
             } else {
                 self.on_found(id, footer, origin).await;
             }

@@ -19,7 +19,7 @@ use node_env::pulse::Pulse;
 use node_env::{Env, Workers, checked_file, on_disk};
 use node_storage::LargeBody;
 use node_storage::store::{Store, StoreError};
-use node_storage::uploads::{Area, Footer, UploadError, Uploads, Verifier};
+use node_storage::uploads::{Area, FileState, Footer, UploadError, Uploads, Verifier};
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, SetOnce};
 
@@ -326,10 +326,16 @@ impl LocalBlobs {
     }
 
     /// Has the coder look at the files of a named upload.
-    pub(crate) fn review(&self, id: UploadId, footer: &Footer) {
-        if self.files.has_shards() {
-            self.backlog.add(id, &footer.owner, footer.size);
-        }
+    pub(crate) async fn review(&self, id: UploadId, footer: Option<&Footer>) {
+        let Some(footer) = footer.filter(|_| self.files.has_shards()) else { return };
+        let lacks_copy = match self.named(&footer.owner, id).await {
+            Ok(Some(body)) => {
+                self.files.files_of(&body).await.is_ok_and(|files| files.copy == FileState::Absent)
+            }
+            _ => false,
+        };
+        // The status reports these bytes as full copies.
+        self.backlog.add(id, &footer.owner, if lacks_copy { 0 } else { footer.size });
     }
 
     /// Opens a body's file for the scrub.
@@ -389,7 +395,7 @@ impl LocalBlobs {
             self.files.on_named(id);
             self.settle_release(id);
             self.queue_for_bins(vec![id]);
-            footer.inspect(|footer| self.review(id, footer));
+            Box::pin(self.review(id, footer.as_ref())).await;
             return false;
         }
         // A record that names it may be on its way, and the other replicas' copies may be corrupt.
