@@ -156,8 +156,12 @@ impl Mirroring<'_> {
         base.learn(other);
         let is_overtaken = !change.version.is_empty() && is_earlier(&change.version, &base.version);
         // The older export would count as a change, and undo the later one. A mirror of version 0.3.0 saves no mark.
-        if change.promote && (is_overtaken || change.mark.is_some_and(|mark| (1..base.mark).contains(&mark)))
-        {
+        // An interrupted takeover leaves a base without a mark, whose version is of another history than a marked export.
+        let is_outdated = match change.mark.filter(|mark| *mark > 0) {
+            Some(mark) => mark < base.mark,
+            None => is_overtaken,
+        };
+        if change.promote && is_outdated {
             return Err(Error::new(
                 Code::ConditionFailed(None),
                 "a running mirror has brought later settings: stop it, and promote again",
