@@ -1,6 +1,6 @@
 //! The hashes of a multipart upload's chunks, for a replica that has only shards of its parts.
 //!
-//! It has those from the parts' arrival, unless a part was at another offset than guessed or the process has restarted. It then rebuilds the chunks.
+//! It keeps them from the parts' arrival. If a part is at another offset than guessed, or the process has restarted, it rebuilds and hashes the chunks.
 
 use std::iter;
 use std::time::Duration;

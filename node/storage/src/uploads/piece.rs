@@ -111,7 +111,8 @@ impl Piece {
 
     /// The same piece in another body, where its chunk has this index and hash.
     pub(super) fn moved_to(self, index: u64, hash: Hash) -> Self {
-        Self::new(self.position, index, Chunk { hash, ..self.chunk }, self.bytes)
+        let chunk = Chunk { hash, len: self.chunk.len };
+        Self::new(self.position, index, chunk, self.bytes)
     }
 
     /// Whether both are of one chunk and one code.
