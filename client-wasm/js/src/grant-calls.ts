@@ -65,7 +65,7 @@ export async function whoami(call: GrantCall): Promise<WhoAmI> {
   const reply = await send(call, "WhoAmI", [[1, call.bucket]]);
   return {
     kind: reply.text(1) as WhoAmI["kind"],
-    ...nonEmpty(reply, { owner: 2, issuer: 3, user: 4, email: 5 }),
+    ...nonEmpty(reply, { owner: 2, issuer: 3, user: 4, email: 5, emailProblem: 9 }),
     groups: reply.repeated(6).map((bytes) => recipientOf(bytes) as Group),
     expires: expiryOf(reply.number(7)),
     enforced: reply.number(8) === 1,

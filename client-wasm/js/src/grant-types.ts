@@ -90,6 +90,8 @@ export interface WhoAmI {
   readonly user?: string;
   /** In lower case. Absent unless the bucket has `grants.email` and the address is verified. */
   readonly email?: string;
+  /** Why a user has no `email` although the bucket has `grants.email`: a sentence that names the claim. */
+  readonly emailProblem?: string;
   readonly groups: readonly Group[];
   /** Of its token. Null: never. */
   readonly expires: Date | null;
