@@ -76,6 +76,8 @@ pub struct WhoAmI {
     pub user: Option<String>,
     /// Only if the bucket trusts addresses, and this one is verified.
     pub email: Option<String>,
+    /// Why a user has no `email`, although the bucket trusts addresses. The sentence names the claim.
+    pub email_problem: Option<String>,
     /// The groups whose grants it receives.
     pub groups: Vec<Recipient>,
     /// Of its token.
@@ -160,6 +162,7 @@ impl Client {
             issuer: given(who.issuer),
             user: given(who.user),
             email: given(who.email),
+            email_problem: given(who.email_problem),
             groups: who.groups.into_iter().filter_map(|group| group.try_into().ok()).collect(),
             expires_unix_ms: given(who.expires_unix_ms),
             enforced: who.enforced,

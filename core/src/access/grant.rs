@@ -98,6 +98,21 @@ impl GrantClaims {
         }
     }
 
+    /// Why grants to an address do not reach this user, although the bucket has them.
+    pub fn email_problem(&self, claims: &Claims) -> Option<String> {
+        let [address, verified] = self.email.as_ref()?;
+        if self.email_of(claims).is_some() {
+            return None;
+        }
+        if let Some(missing) = [address, verified].into_iter().find(|name| !claims.contains_key(*name)) {
+            return Some(format!("the token lacks the claim {missing}"));
+        }
+        Some(match claims[address].len() {
+            1 => format!("the token's claim {verified} is not true"),
+            _ => format!("the token's claim {address} is not one address"),
+        })
+    }
+
     /// Every recipient that a user is.
     pub fn recipients(&self, claims: &Claims) -> impl Iterator<Item = Recipient> {
         let values = |name: &str| claims.get(name).into_iter().flatten().cloned();

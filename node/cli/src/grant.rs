@@ -214,15 +214,21 @@ impl Whoami {
             "issuer": who.issuer,
             "user": who.user,
             "email": who.email,
+            "email_problem": who.email_problem,
             "groups": Vec::from_iter(who.groups.iter().map(|group| group.to_string().replacen("group ", "", 1))),
             "expires": who.expires_unix_ms.map(time_text),
             "enforced": who.enforced,
         });
         if self.json {
-            print_json(&row)
-        } else {
-            print_rows(vec![row], &["kind", "owner", "email", "groups", "expires"], false)
+            return print_json(&row);
         }
+        if let Some(problem) = &who.email_problem {
+            eprintln!(
+                "warning: grants by e-mail do not reach this user: {problem}. Add the claim at your provider \
+                 (docs/sign-in.md), or share by invitation"
+            );
+        }
+        print_rows(vec![row], &["kind", "owner", "email", "groups", "expires"], false)
     }
 }
 

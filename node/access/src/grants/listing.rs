@@ -58,6 +58,7 @@ impl Grants<'_> {
         who.kind = String::from(match principal.caller() {
             Caller::User { issuer, claims, .. } => {
                 who.issuer.clone_from(issuer);
+                who.email_problem = self.trusted().email_problem(claims).unwrap_or_default();
                 for recipient in self.trusted().recipients(claims) {
                     match recipient {
                         Recipient::User(user) => who.user = user,
