@@ -13,6 +13,7 @@ use holdfast_proto::v1::access_client::AccessClient;
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::issuer_options::IssuerOptions;
 use crate::keyless::call;
 use crate::urls::{UrlOptions, object_url};
 use crate::verb::Verb;
@@ -198,15 +199,39 @@ impl Client {
         changed(call!(self, AccessClient, revoke_key, self.deletion(id), CHANGE_WORK_MS)).map(drop)
     }
 
-    /// Adds or replaces an issuer of users' tokens.
+    /// Adds or replaces an issuer of users' tokens. It then has one audience, and no roles.
     pub async fn set_issuer(&self, issuer: Issuer) -> Result<(), Error> {
-        let request = v1::PutIssuerRequest { request_id: self.request_id(), issuer: Some(issuer) };
+        self.set_issuer_with(issuer, IssuerOptions::default()).await
+    }
+
+    /// Adds or replaces an issuer, with further audiences, the console's sign-in or roles.
+    pub async fn set_issuer_with(&self, issuer: Issuer, options: IssuerOptions) -> Result<(), Error> {
+        let has_options = options != IssuerOptions::default();
+        // An older node would ignore them.
+        if has_options && self.cluster_status().await?.feature_level < FeatureLevel::MERGE.number() {
+            return Err(Invalid::new(
+                "an issuer with several audiences, the console or roles needs feature level 5: upgrade every node first",
+            )
+            .into());
+        }
+        let details = has_options.then(|| options.into());
+        let request = v1::PutIssuerRequest { request_id: self.request_id(), issuer: Some(issuer), details };
         changed(call!(self, AccessClient, put_issuer, request, CHANGE_WORK_MS)).map(drop)
     }
 
     /// The issuers, without their secrets.
     pub async fn issuers(&self) -> Result<Vec<Issuer>, Error> {
-        Ok(call!(self, AccessClient, list_issuers, v1::ListIssuersRequest {}, 0)?.issuers)
+        Ok(self.issuers_with_options().await?.into_iter().map(|(issuer, _)| issuer).collect())
+    }
+
+    /// The issuers, without their secrets, each with its options.
+    pub async fn issuers_with_options(&self) -> Result<Vec<(Issuer, IssuerOptions)>, Error> {
+        let mut listed = call!(self, AccessClient, list_issuers, v1::ListIssuersRequest {}, 0)?;
+        let with_options = listed.issuers.into_iter().map(|issuer| {
+            let options = listed.details.remove(&issuer.name).unwrap_or_default().into();
+            (issuer, options)
+        });
+        Ok(with_options.collect())
     }
 
     /// Removes an issuer.

@@ -4,6 +4,8 @@ use alloc::borrow::ToOwned as _;
 use alloc::string::String;
 use core::fmt;
 
+use super::StaffRole;
+
 /// Access ends when its authority is revoked.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Authority {
@@ -20,6 +22,8 @@ pub enum Authority {
     IssuerKeys(String),
     /// The issuer with this name, whichever keys it has.
     Issuer(String),
+    /// The condition of an issuer's role, which has this fingerprint together with the issuer's source of keys.
+    Role(StaffRole, String),
 }
 
 impl Authority {
@@ -30,6 +34,8 @@ impl Authority {
             Some(("key", id)) => Self::Key(id.to_owned()),
             Some(("issuer", fingerprint)) => Self::IssuerKeys(fingerprint.to_owned()),
             Some(("issuer-name", name)) => Self::Issuer(name.to_owned()),
+            Some(("admin-role", fingerprint)) => Self::Role(StaffRole::Admin, fingerprint.to_owned()),
+            Some(("monitor-role", fingerprint)) => Self::Role(StaffRole::Monitor, fingerprint.to_owned()),
             None if text == "root" => Self::Root,
             _ => Self::Nobody,
         }
@@ -50,6 +56,7 @@ impl fmt::Display for Authority {
             Self::Key(id) => write!(f, "key:{id}"),
             Self::IssuerKeys(fingerprint) => write!(f, "issuer:{fingerprint}"),
             Self::Issuer(name) => write!(f, "issuer-name:{name}"),
+            Self::Role(role, fingerprint) => write!(f, "{}-role:{fingerprint}", role.name()),
         }
     }
 }

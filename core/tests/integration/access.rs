@@ -102,6 +102,8 @@ fn the_released_authorities_keep_their_text() {
         ("root:1f", Authority::RootKey("1f".into())),
         ("key:1f", Authority::Key("1f".into())),
         ("issuer:1f", Authority::IssuerKeys("1f".into())),
+        ("admin-role:1f", Authority::Role(holdfast_core::access::StaffRole::Admin, "1f".into())),
+        ("monitor-role:1f", Authority::Role(holdfast_core::access::StaffRole::Monitor, "1f".into())),
         ("issuer-name:a:b", Authority::Issuer("a:b".into())),
     ] {
         assert_eq!(authority.to_string(), text);

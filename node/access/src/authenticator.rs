@@ -28,6 +28,7 @@ use crate::admission::limiter::Admission;
 use crate::delegations::StoredLink;
 use crate::delegations::check::{InUse, check};
 use crate::delegations::link_row::{SHARE_PREFIX, verified_id};
+use crate::issuer_choice::issuer_of;
 use crate::link::{GRANT_PREFIX, LINK_PREFIX, LinkToken, UrlRead};
 use crate::principal::{Identity, Principal};
 use crate::root_keys::RootKeys;
@@ -340,6 +341,9 @@ impl Authenticator {
                 self.data_key().each().any(|key| Self::issuer_authority(&key, name, issuer) == *authority)
             }),
             Authority::Issuer(name) => document.issuers.contains_key(name),
+            Authority::Role(..) => {
+                document.issuers.iter().any(|(name, issuer)| issuer.has_role_authority(name, authority))
+            }
             Authority::Root => true,
             Authority::Nobody => false,
             Authority::RootKey(_) => self.keys.read().with_authority(authority).is_some(),
@@ -389,11 +393,7 @@ impl Authenticator {
         // Only to choose the issuer and the key.
         let unverified = insecure_decode::<serde_json::Value>(token)
             .map_err(|_| unauthenticated(NO_TOKEN).because(Reason::UnknownToken))?;
-        let issuer =
-            settings.document.issuers.iter().find(|(_, issuer)| unverified.claims["iss"] == issuer.url);
-        let (name, issuer) = issuer.ok_or_else(|| {
-            unauthenticated("the token's issuer is not configured: see `holdfast issuer set`")
-        })?;
+        let (name, issuer) = issuer_of(&unverified.claims, &settings.document)?;
         let (algorithm, kid) = (unverified.header.alg, unverified.header.kid);
         if !issuer.allows(algorithm) {
             return Err(unauthenticated(format!(
@@ -405,17 +405,14 @@ impl Authenticator {
             if let Some(Verified { mut claims, expires_unix_ms }) =
                 verify_jwt(token, algorithm, &key.key, issuer, now)?
             {
+                if let Some((role, authority)) = issuer.role_of(name, &claims) {
+                    return Ok((Identity::of_staff(name, claims, role, authority), expires_unix_ms));
+                }
                 if claims_bytes(&claims) > CLAIMS_BYTES_MAX {
                     claims.retain(|name, _| settings.uses_claim(name));
                 }
-                return Ok((
-                    Identity::of_user(
-                        name.clone(),
-                        claims,
-                        Self::issuer_authority(&self.data_key(), name, issuer),
-                    ),
-                    expires_unix_ms,
-                ));
+                let authority = Self::issuer_authority(&self.data_key(), name, issuer);
+                return Ok((Identity::of_user(name.to_owned(), claims, authority), expires_unix_ms));
             }
         }
         Err(unauthenticated(format!("the token's signature matches no key of its issuer for {algorithm:?}")))

@@ -18,6 +18,7 @@ use node_settings::data_key::DataKey;
 use node_settings::document::{Document, StoredBucket};
 use node_settings::issuer::{Fetch, StoredIssuer};
 use node_settings::key::{NAME_BYTES_MAX, ROOT, StoredKey, StoredScope};
+use node_settings::sign_in::SignIn;
 use node_settings::store::FRESH_FOR;
 use node_settings::undo_config::YEAR_MS;
 use node_settings::undo_config::dated_rules;
@@ -268,17 +269,16 @@ impl<'a> SettingsEditor<'a> {
         let name = if name.is_empty() { DEFAULT_ISSUER.to_owned() } else { name };
         BucketName::new(&name)
             .map_err(|_| invalid("an issuer's name must be 1 to 63 of a-z, 0-9, '-' and '.'"))?;
-        let issuer = StoredIssuer { url, audience, jwks_url, public_key, secret, algorithms };
+        let v1::IssuerDetails { more_audiences, console, console_scopes, admin, monitor } =
+            request.details.unwrap_or_default();
+        let sign_in = SignIn { more_audiences, console, console_scopes, admin, monitor };
+        let issuer = StoredIssuer { url, audience, jwks_url, public_key, secret, algorithms, sign_in };
         issuer.check()?;
         if let Some(fetch) = self.fetch {
             issuer.check_keys(fetch).await?;
         }
         self.change("set issuer", &name, &request.request_id, &|document| {
-            if let Some((other, _)) =
-                document.issuers.iter().find(|(other, known)| **other != name && known.url == issuer.url)
-            {
-                return Err(invalid(format!("the issuer {other} already has this url")));
-            }
+            issuer.check_place(&name, &document.issuers).map_err(invalid)?;
             document.issuers.insert(name.clone(), issuer.clone());
             document.removed.remove(&format!("issuer {name}"));
             Ok(())
@@ -291,11 +291,17 @@ impl<'a> SettingsEditor<'a> {
         let stored = self.document().await?.issuers;
         let with_secret = stored.iter().filter(|(_, issuer)| !issuer.secret.is_empty());
         let with_secret = with_secret.map(|(name, _)| name.clone()).collect();
+        let with_details = stored.iter().filter(|(_, issuer)| !issuer.sign_in.is_unset());
+        let details = with_details.map(|(name, issuer)| {
+            let SignIn { more_audiences, console, console_scopes, admin, monitor } = issuer.sign_in.clone();
+            (name.clone(), v1::IssuerDetails { more_audiences, console, console_scopes, admin, monitor })
+        });
+        let details = details.collect();
         let issuers = stored.into_iter().map(|(name, issuer)| {
             let StoredIssuer { url, audience, jwks_url, public_key, algorithms, .. } = issuer;
             v1::Issuer { name, url, audience, jwks_url, public_key, secret: String::new(), algorithms }
         });
-        Ok(v1::ListIssuersResponse { issuers: issuers.collect(), with_secret })
+        Ok(v1::ListIssuersResponse { issuers: issuers.collect(), with_secret, details })
     }
 
     /// Removes an issuer, which ends its users' tokens and signed URLs.

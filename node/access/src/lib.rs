@@ -16,6 +16,7 @@ pub mod fuzz;
 pub mod grants;
 pub mod iam;
 pub mod info;
+mod issuer_choice;
 pub mod link;
 mod marks;
 pub mod pages;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::access::{Authority, Caller, Claims, Delegation};
+use holdfast_core::access::{Authority, Caller, Claims, Delegation, StaffRole};
 use holdfast_core::admission::Account;
 use holdfast_core::attribute::{Attribute, take_attributes};
 use holdfast_core::ids::{ObjectName, UploadId};
@@ -18,6 +18,9 @@ use crate::admission::Transit;
 use crate::delegations::check::InUse;
 use crate::delegations::uploads;
 use crate::deputy::Deputy;
+
+/// The longest e-mail address. A longer name of a person is left out of the audit log.
+const PERSON_BYTES_MAX: usize = 254;
 
 /// Who makes a request, and from where. Only `ObjectApi::admit` makes one that is not anonymous.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +60,7 @@ pub struct Identity {
     pub(crate) caller: Caller,
     /// Names it in the log. The same for all tokens of one user.
     pub(crate) label: String,
-    /// The name of its key, for the audit log.
+    /// The name of its key, or the address of a user with a role, for the audit log.
     pub(crate) key_name: Option<String>,
     /// A hash of the label.
     pub id: u128,
@@ -108,6 +111,14 @@ impl Identity {
             authority,
             Some(format!("user:{name}")),
         )
+    }
+
+    /// A user whom an issuer's role makes an administrator or a monitor.
+    pub(crate) fn of_staff(issuer: &str, claims: Claims, role: StaffRole, authority: Authority) -> Self {
+        let mut names =
+            ["email", "preferred_username", "name"].iter().filter_map(|claim| claims.get(*claim)?.first());
+        let key_name = names.find(|name| name.len() <= PERSON_BYTES_MAX).cloned();
+        Self { caller: role.caller(), key_name, ..Self::of_user(issuer.to_owned(), claims, authority) }
     }
 
     /// About the memory that it takes.

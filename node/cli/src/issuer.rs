@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use holdfast::Issuer;
-use holdfast_core::access::DEFAULT_ISSUER;
+use holdfast::{Issuer, IssuerOptions};
+use holdfast_core::access::{ClaimCondition, DEFAULT_ISSUER};
 use serde_json::json;
 
 use super::bucket::Listed;
@@ -35,9 +35,9 @@ pub struct SetIssuer {
     /// Exactly the tokens' `iss` claim
     #[arg(long)]
     url: String,
-    /// Must be among the tokens' `aud` claim
-    #[arg(long)]
-    audience: String,
+    /// Must be among the tokens' `aud` claim. Repeat it for each app that shares these users
+    #[arg(long, required = true)]
+    audience: Vec<String>,
     /// The URL of its JWK set
     #[arg(long, value_name = "URL", group = "keys")]
     jwks_url: Option<String>,
@@ -50,6 +50,18 @@ pub struct SetIssuer {
     /// The only algorithms to accept, such as RS256 [default: HS256 with a secret, else all asymmetric ones]
     #[arg(long, value_delimiter = ',')]
     algorithms: Vec<String>,
+    /// Offer it on the console's sign-in page. The console's client id is the first audience
+    #[arg(long, conflicts_with = "secret_file")]
+    console: bool,
+    /// The scopes that the console asks for [default: "openid profile email"]
+    #[arg(long, value_name = "SCOPES", requires = "console")]
+    console_scopes: Option<String>,
+    /// Make administrators of the users with this claim, such as groups=ops. May be repeated
+    #[arg(long, value_name = "CLAIM=VALUE", value_parser = parse_condition)]
+    admin: Vec<String>,
+    /// Give a monitor key's rights to the users with this claim. May be repeated
+    #[arg(long, value_name = "CLAIM=VALUE", value_parser = parse_condition)]
+    monitor: Vec<String>,
     #[command(flatten)]
     connection: Connection,
 }
@@ -57,30 +69,13 @@ pub struct SetIssuer {
 impl IssuerCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         match self {
-            Self::Set(set) => {
-                let SetIssuer { name, url, audience, jwks_url, algorithms, .. } = SetIssuer::clone(set);
-                let read = |file: &Option<PathBuf>| {
-                    Ok::<_, Failure>(
-                        file.as_deref().map(read_text).transpose()?.unwrap_or_default().trim().to_owned(),
-                    )
-                };
-                let (public_key, secret) = (read(&set.public_key_file)?, read(&set.secret_file)?);
-                let issuer = Issuer {
-                    name,
-                    url,
-                    audience,
-                    jwks_url: jwks_url.unwrap_or_default(),
-                    public_key,
-                    secret,
-                    algorithms,
-                };
-                Ok(set.connection.client()?.set_issuer(issuer).await?)
+            Self::Set(set) => set.run().await,
+            Self::List(Listed { json, connection }) => {
+                let issuers = connection.client()?.issuers_with_options().await?;
+                let rows = issuers.iter().map(|(issuer, options)| row(issuer, options));
+                let columns = ["name", "url", "audiences", "algorithms", "console", "admin", "monitor"];
+                print_rows(rows.collect(), &columns, *json)
             }
-            Self::List(Listed { json, connection }) => print_rows(
-                connection.client()?.issuers().await?.iter().map(row).collect(),
-                &["name", "url", "audience", "algorithms"],
-                *json,
-            ),
             Self::Delete(Named { name, connection }) => {
                 connection.client()?.delete_issuer(name).await.map_err(Failure::of_settings)
             }
@@ -88,11 +83,47 @@ impl IssuerCommand {
     }
 }
 
-fn row(issuer: &Issuer) -> serde_json::Value {
+impl SetIssuer {
+    async fn run(&self) -> Result<(), Failure> {
+        let read = |file: &Option<PathBuf>| {
+            Ok::<_, Failure>(
+                file.as_deref().map(read_text).transpose()?.unwrap_or_default().trim().to_owned(),
+            )
+        };
+        let (audience, more_audiences) = self.audience.split_first().expect("the option is required");
+        let issuer = Issuer {
+            name: self.name.clone(),
+            url: self.url.clone(),
+            audience: audience.clone(),
+            jwks_url: self.jwks_url.clone().unwrap_or_default(),
+            public_key: read(&self.public_key_file)?,
+            secret: read(&self.secret_file)?,
+            algorithms: self.algorithms.clone(),
+        };
+        let mut options = IssuerOptions::default();
+        options.more_audiences = more_audiences.to_vec();
+        options.console = self.console;
+        options.console_scopes = self.console_scopes.clone().unwrap_or_default();
+        options.admin.clone_from(&self.admin);
+        options.monitor.clone_from(&self.monitor);
+        Ok(self.connection.client()?.set_issuer_with(issuer, options).await?)
+    }
+}
+
+fn parse_condition(text: &str) -> Result<String, String> {
+    text.parse::<ClaimCondition>().map(|_| text.to_owned()).map_err(|error| error.to_string())
+}
+
+fn row(issuer: &Issuer, options: &IssuerOptions) -> serde_json::Value {
     json!({
         "name": issuer.name,
         "url": issuer.url,
         "audience": issuer.audience,
+        "audiences": Vec::from_iter([&issuer.audience].into_iter().chain(&options.more_audiences)),
+        "console": options.console,
+        "console_scopes": options.console_scopes,
+        "admin": options.admin,
+        "monitor": options.monitor,
         "jwks_url": issuer.jwks_url,
         "public_key": issuer.public_key,
         "algorithms": issuer.algorithms,

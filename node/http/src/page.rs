@@ -16,6 +16,9 @@ use crate::negotiation::lists;
 /// Path from `/` and content, sorted by path.
 pub type Files = &'static [(&'static str, &'static [u8])];
 
+/// Lists the issuers that the console offers. The front end answers it from the settings.
+pub const SIGN_IN: &str = "/_console/sign-in.json";
+
 static FILES: OnceLock<Files> = OnceLock::new();
 
 /// The console's build compresses its files beforehand. Each coding with its file ending, the smaller first.
@@ -39,7 +42,7 @@ pub fn install(files: Files) {
 
 /// Whether `path` is the page's. Browsers ask for the icon by themselves.
 pub fn has(path: &str) -> bool {
-    matches!(path, "/" | "/favicon.ico") || file(path).is_some()
+    matches!(path, "/" | "/favicon.ico" | SIGN_IN) || file(path).is_some()
 }
 
 /// Answers `GET` or `HEAD` of `path`.

@@ -18,6 +18,7 @@ use node_backend::request::invalid;
 use node_env::Workers;
 use node_settings::data_key::DataKey;
 use node_settings::issuer::Fetch;
+use node_settings::sign_in::ConsoleIssuer;
 use node_settings::store::SettingsStore;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -95,6 +96,13 @@ impl AdminApi {
     /// The nodes and the placement, which every client needs; `None` until there is a layout.
     pub fn topology(&self) -> Option<v1::TopologyResponse> {
         self.backend.topology()
+    }
+
+    /// The issuers that the console offers on its sign-in page. Anybody may ask.
+    pub async fn console_issuers(&self) -> Result<Vec<ConsoleIssuer>, Error> {
+        let settings = self.settings.current().await?;
+        let issuers = settings.document.issuers.iter();
+        Ok(issuers.filter_map(|(name, issuer)| issuer.for_console(name)).collect())
     }
 
     /// Errors unless this node can serve.

@@ -55,7 +55,7 @@ pub(crate) async fn answer(api: &ObjectApi, mut request: Whole, request_id: &str
             let Caller::User { claims, .. } = request.principal.caller() else {
                 return Err(bad(
                     "InvalidIdentityToken",
-                    "WebIdentityToken must be a JWT of an issuer of this cluster",
+                    "WebIdentityToken must be a JWT of an issuer of this cluster, for a user without the role admin or monitor",
                 ));
             };
             format!("<SubjectFromWebIdentityToken>{}</SubjectFromWebIdentityToken>", plain(&claims["sub"][0]))

@@ -17,6 +17,8 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::sign_in::SignIn;
+
 /// Gets the body at an issuer's URL, or says why not.
 pub type Fetch = Arc<dyn Fn(String) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
@@ -31,7 +33,7 @@ const RSA_BYTES: std::ops::RangeInclusive<usize> = 256..=1024;
 const SECRET_BYTES_MIN: usize = 32;
 const FIELD_BYTES_MAX: usize = 16 << 10;
 
-/// The fields of `Issuer` in access.proto.
+/// The fields of `Issuer` and `IssuerDetails` in access.proto.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StoredIssuer {
@@ -41,6 +43,9 @@ pub struct StoredIssuer {
     pub public_key: String,
     pub secret: String,
     pub algorithms: Vec<String>,
+    /// From feature level 5.
+    #[serde(default, skip_serializing_if = "SignIn::is_unset")]
+    pub sign_in: SignIn,
 }
 
 /// An issuer's keys.
@@ -82,6 +87,7 @@ impl StoredIssuer {
         if (1..SECRET_BYTES_MIN).contains(&self.secret.len()) || self.secret.contains("-----BEGIN") {
             return Err(invalid("an issuer's secret must be random text of at least 32 bytes"));
         }
+        self.check_sign_in()?;
         match self.algorithms.iter().find(|name| !name.parse().is_ok_and(|algorithm| self.allows(algorithm)))
         {
             Some(name) => {
@@ -176,7 +182,7 @@ impl StoredIssuer {
     }
 }
 
-fn check_fetchable(url: &str) -> Result<(), String> {
+pub(crate) fn check_fetchable(url: &str) -> Result<(), String> {
     let uri: http::Uri = url.parse().unwrap_or_default();
     let is_loopback = |host: &str| {
         host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())

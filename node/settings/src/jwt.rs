@@ -39,7 +39,7 @@ pub fn verify_jwt(
     let mut validation = Validation::new(algorithm);
     validation.set_required_spec_claims(&["iss", "aud", "sub"]);
     validation.set_issuer(&[&issuer.url]);
-    validation.set_audience(&[&issuer.audience]);
+    validation.set_audience(&Vec::from_iter(issuer.audiences()));
     // The library would read the system's clock.
     validation.validate_exp = false;
     let claims: Map<String, Value> =

@@ -27,9 +27,16 @@ struct Requirement {
 pub(crate) fn check_level(document: &Value, level: FeatureLevel) -> Result<(), Error> {
     let mut requirement = Requirement { level: level.max(FeatureLevel::HEADERS), name: None };
     requirement.visit_table("document", document);
+    if has_issuers_with_one_url(document) {
+        requirement.raise(FeatureLevel::MERGE, "a second issuer with one url");
+    }
     let Requirement { level: needed, name: Some(name) } = requirement else { return Ok(()) };
     // Users know this field by the name of its option.
-    let name = if name == "expires_unix_ms" { "expires" } else { name.as_str() };
+    let name = match name.as_str() {
+        "expires_unix_ms" => "expires",
+        "sign_in" => "an issuer with several audiences, the console or roles",
+        name => name,
+    };
     Err(invalid(format!(
         "{name:?} needs feature level {needed}, and the cluster is at {level}: upgrade every node first"
     )))
@@ -98,6 +105,13 @@ impl Requirement {
     }
 }
 
+/// An older node would try only the first of them.
+fn has_issuers_with_one_url(document: &Value) -> bool {
+    let issuers = document["issuers"].as_object().into_iter().flat_map(|issuers| issuers.values());
+    let mut seen = std::collections::BTreeSet::new();
+    issuers.filter_map(|issuer| issuer["url"].as_str()).any(|url| !seen.insert(url))
+}
+
 /// The released names that may occur in a field's value, with the level that added them.
 fn names_in(field: &str) -> impl Iterator<Item = (FeatureLevel, &'static [&'static str])> {
     RELEASED.iter().flat_map(move |&(level, rows)| {
@@ -130,6 +144,17 @@ mod tests {
 
     const RULE: &str =
         "[[allow]]\nprefix = 'a/'\nverbs = ['read']\nmax-size = 1\nclaims = { any.name = 1 }\n";
+
+    #[test]
+    fn roles_and_shared_issuer_urls_wait_for_level_5() {
+        for document in [
+            json!({ "issuers": { "staff": { "sign_in": { "admin": ["groups=ops"] } } } }),
+            json!({ "issuers": { "default": { "url": "a" }, "staff": { "url": "a" } } }),
+        ] {
+            assert!(check_level(&document, FeatureLevel::PINS).is_err());
+            assert!(check_level(&document, FeatureLevel::MERGE).is_ok());
+        }
+    }
 
     #[test]
     fn backups_grants_and_expiring_keys_wait_for_level_4() {

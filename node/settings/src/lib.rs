@@ -20,6 +20,7 @@ mod level;
 pub mod moment;
 pub mod public_config;
 mod register;
+pub mod sign_in;
 pub mod store;
 pub mod undo_config;
 pub mod website;

@@ -21,8 +21,11 @@ const CLOCKS_KNOWN_WITHIN: Duration = Duration::from_secs(21);
 pub(super) async fn prepare(turn: &mut Turn<'_>) -> Checked {
     for name in ["default", "other"] {
         let set = ask!(turn, Step, [], |s| {
-            let request =
-                v1::PutIssuerRequest { request_id: s.request_id(), issuer: Some(issuer_named(name, 0)) };
+            let request = v1::PutIssuerRequest {
+                request_id: s.request_id(),
+                issuer: Some(issuer_named(name, 0)),
+                details: None,
+            };
             s.admin.settings(&s.context)?.put_issuer(request).await
         });
         set.map_err(|error| error.to_string())?;

@@ -147,8 +147,11 @@ pub(super) async fn replace_issuer(turn: &mut Turn<'_>) -> Checked {
     turn.expect("its user", Refusal::Denied.unless(expected.is_err()), real)?;
     turn.who = who;
     let real = ask!(turn, Write, [], |s| {
-        let request =
-            v1::PutIssuerRequest { request_id: s.request_id(), issuer: Some(issuer_named(name, 0)) };
+        let request = v1::PutIssuerRequest {
+            request_id: s.request_id(),
+            issuer: Some(issuer_named(name, 0)),
+            details: None,
+        };
         s.admin.settings(&s.context)?.put_issuer(request).await
     });
     turn.expect("put", expected, real.map(drop))

@@ -19,6 +19,7 @@ pub(crate) fn remake(
     authenticator.check_authority(&delegation.authority, &settings.document).ok()?;
     let maker = match &delegation.authority {
         Authority::Root => Caller::Admin,
+        Authority::Role(role, _) => role.caller(),
         Authority::Issuer(issuer) => {
             let subject = creator.strip_prefix(&format!("user:{issuer}:"))?;
             let claims = match asker.caller() {

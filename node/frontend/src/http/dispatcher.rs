@@ -179,6 +179,13 @@ impl Dispatcher {
                     Err(error) => reply::error(&error),
                 }
             }
+            _ if request.uri().path() == page::SIGN_IN => match self.admin.console_issuers().await {
+                Ok(issuers) => {
+                    let json = serde_json::json!({ "issuers": issuers }).to_string();
+                    reply::with_body(StatusCode::OK, "application/json", json.into())
+                }
+                Err(error) => reply::error(&error),
+            },
             _ => page::answer(request.uri().path(), request.headers()),
         }
     }

@@ -206,7 +206,7 @@ impl Kind for StoredIssuer {
     }
 
     fn changes(old: Option<&Self>, new: &Self) -> Vec<String> {
-        differences(old, new, |Self { url, audience, jwks_url, public_key, secret, algorithms }| {
+        differences(old, new, |Self { url, audience, jwks_url, public_key, secret, algorithms, sign_in }| {
             let fingerprint = blake3::hash(public_key.as_bytes()).to_hex()[..8].to_owned();
             vec![
                 ("signs in the users of", url.clone()),
@@ -215,6 +215,11 @@ impl Kind for StoredIssuer {
                 ("public key", if public_key.is_empty() { String::new() } else { fingerprint }),
                 (SECRET, secret.clone()),
                 ("algorithms", algorithms.join(" ")),
+                ("further audiences", sign_in.more_audiences.join(", ")),
+                ("offered by the console", if sign_in.console { "yes" } else { "" }.to_owned()),
+                ("console scopes", sign_in.console_scopes.clone()),
+                ("makes administrators of", sign_in.admin.join(", ")),
+                ("makes monitors of", sign_in.monitor.join(", ")),
             ]
         })
     }
@@ -230,11 +235,8 @@ impl Kind for StoredIssuer {
         Ok(())
     }
 
-    fn check(&self, _: &str, _: Option<&Self>, around: &Surroundings<'_>) -> Result<(), String> {
-        match around.document.issuers.values().any(|known| known.url == self.url) {
-            true => Err("another issuer of the cluster has its url".to_owned()),
-            false => Ok(()),
-        }
+    fn check(&self, name: &str, _: Option<&Self>, around: &Surroundings<'_>) -> Result<(), String> {
+        self.check_place(name, &around.document.issuers)
     }
 }
 
