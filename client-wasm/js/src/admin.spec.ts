@@ -176,6 +176,63 @@ test("a refused token is refreshed once", async () => {
   );
 });
 
+test("a call ends on its signal or timeout in browsers without AbortSignal.any", async (t) => {
+  t.mock.method(AbortSignal, "any", () => assert.fail("Safari before 17.4 lacks it"));
+  const stop = new AbortController();
+  const { signal } = stop;
+  assert.deepEqual(await scripted([reply()]).admin.listKeys({ signal }), []);
+
+  const silent = (onSent: () => void) =>
+    scripted([], {
+      fetch: (_url, init) =>
+        new Promise((_resolve, reject) => {
+          init?.signal?.addEventListener("abort", () => reject(init.signal?.reason));
+          onSent();
+        }),
+    }).admin;
+  // The timeout's own timer does not keep the process running, as a socket would.
+  await assert.rejects(silent(() => setTimeout(() => undefined, 10)).listKeys({ signal, timeout: 5 }), { code: "timeout" });
+  await assert.rejects(silent(() => stop.abort()).listKeys({ signal }), { name: "AbortError" });
+});
+
+test("a signal ends a call that waits for its token function", async () => {
+  const { admin, requests } = scripted([reply()], { token: () => new Promise(() => undefined) });
+  const stop = new AbortController();
+  const call = admin.listKeys({ signal: stop.signal });
+  stop.abort();
+  await assert.rejects(call, { name: "AbortError" });
+  assert.equal(requests.length, 0);
+});
+
+const STAFF = { name: "staff", url: "https://login.test", audience: "console" };
+const STAFF_FIELDS: Field[] = [[1, "staff"], [2, "https://login.test"], [3, "console"]];
+
+test("an issuer's details that are malformed, or that a node would ignore, are not sent", async () => {
+  const details = [{ moreAudiences: ["phone"] }, { console: true }, { consoleScopes: "openid" }, { admin: ["a=b"] }, { monitor: ["a=b"] }];
+  for (const detail of details) {
+    const { admin, requests } = scripted([reply([16, 4]), reply()]);
+    await assert.rejects(admin.setIssuer({ ...STAFF, ...detail }), { code: "invalid", message: /feature level 5/ });
+    assert.deepEqual(requests.map(({ url }) => url.split("/").at(-1)), ["Status"]);
+  }
+  for (const mistake of [{ admins: ["a=b"] }, { admin: "a=b" }, { console: "false" }, { consoleScopes: ["openid"] }, { monitor: null }]) {
+    await assert.rejects(scripted([]).admin.setIssuer({ ...STAFF, ...(mistake as object) }), { code: "invalid" });
+  }
+});
+
+test("a listed issuer is set again with its details, and needs no feature level without any", async () => {
+  const details = encode([[1, "phone"], [2, 1], [3, "openid groups"], [4, "groups=ops"], [5, "groups=support"]]);
+  for (const sentDetails of [[details], []]) {
+    const listedDetails = sentDetails.map((each): Field => [3, encode([[1, "staff"], [2, each]])]);
+    const status = sentDetails.map(() => reply([16, 5]));
+    const { admin, requests } = scripted([reply([1, encode(STAFF_FIELDS)], ...listedDetails), ...status, reply()]);
+    const { hasSecret: _hasSecret, ...listed } = (await admin.listIssuers())[0] ?? assert.fail();
+    await admin.setIssuer(listed);
+    const sent = new Message(new Uint8Array(await (requests.at(-1) ?? assert.fail()).arrayBuffer()).subarray(5));
+    assert.deepEqual(sent.repeated(2), [encode(STAFF_FIELDS)]);
+    assert.deepEqual(sent.repeated(3), sentDetails);
+  }
+});
+
 test("a call neither fails over nor refreshes as another user", async () => {
   for (const [first, code] of [
     [refusal("unauthenticated"), "user-changed"],

@@ -22,6 +22,7 @@ import type {
   HookRequest,
   SavedHook,
 } from "./hook-types.js";
+import { issuerFields } from "./issuer-request.js";
 import { checkKeyOptions, keyFields } from "./key-request.js";
 import { parseMetrics, type Sample } from "./metrics.js";
 import { issuersOf, keysOf, planOf, scrubOf, statusOf, uploadsOf } from "./replies.js";
@@ -34,12 +35,12 @@ import type {
   ExplainRequest,
   Explanation,
   FullStatus,
-  Issuer,
   IssuerRequest,
   KeyImport,
   KeyRequest,
   LayoutChange,
   LayoutPlan,
+  ListedIssuer,
   ListedKey,
   OpenUpload,
   ScrubStatus,
@@ -49,6 +50,7 @@ import type {
 /** How long a node waits for a webhook's receiver. */
 const RECEIVER_TIMEOUT_MS = 15_000;
 const KEY_OPTIONS_FEATURE_LEVEL = 4;
+const ISSUER_DETAILS_FEATURE_LEVEL = 5;
 
 /** Administers a cluster. On a secured one, `status` and `metrics` need a monitor or admin key, the rest an admin key. */
 export class Admin {
@@ -96,9 +98,13 @@ export class Admin {
   /** An older node would create a key that lasts forever, and has only its first scope. */
   async #checkFeatureLevel({ expiresUnixMs, moreScopes }: ReturnType<typeof keyFields>, options?: AdminCallOptions): Promise<void> {
     if (!expiresUnixMs && moreScopes.length === 0) return;
+    await this.#requireFeatureLevel(KEY_OPTIONS_FEATURE_LEVEL, "a key that expires or has several scopes", options);
+  }
+
+  /** Older nodes ignore the fields that they do not know, so a request with such fields must not be sent. */
+  async #requireFeatureLevel(level: number, feature: string, options?: AdminCallOptions): Promise<void> {
     const { featureLevel } = await this.#connection.call("read", Cluster.method.status, {}, options);
-    if (featureLevel < KEY_OPTIONS_FEATURE_LEVEL)
-      throw new AdminError("invalid", `a key that expires or has several scopes needs feature level ${KEY_OPTIONS_FEATURE_LEVEL}: upgrade every node first`);
+    if (featureLevel < level) throw new AdminError("invalid", `${feature} needs feature level ${level}: upgrade every node first`);
   }
 
   /** Also ends the key's signed URLs, sessions and service accounts. */
@@ -108,18 +114,17 @@ export class Admin {
   }
 
   /** The sources of users' JWTs, without their shared secrets. */
-  async listIssuers(options?: AdminCallOptions): Promise<Issuer[]> {
+  async listIssuers(options?: AdminCallOptions): Promise<ListedIssuer[]> {
     return issuersOf(await this.#connection.call("read", Access.method.listIssuers, {}, options));
   }
 
-  /** Adds an issuer, or replaces all settings of the one with this name, including its secret. */
+  /** Adds an issuer, or replaces all settings of the one with this name, including its secret and its roles. */
   async setIssuer(issuer: IssuerRequest, options?: AdminCallOptions): Promise<void> {
-    const { name = "default", url, audience, jwksUrl = "", publicKey = "", secret = "", algorithms = [], ...rest } = issuer;
-    // Ignoring a misspelt key source would trust the keys that OIDC discovery finds.
-    const [unknown] = Object.keys(rest);
-    if (unknown !== undefined) throw new AdminError("invalid", `an issuer has no field "${unknown}"`);
-    const fields = { ...texts({ name, url, audience, jwksUrl, publicKey, secret }), algorithms: list(algorithms, "algorithms") };
-    await this.#connection.call("change", Access.method.putIssuer, { requestId: requestId(), issuer: fields }, options);
+    const request = { requestId: requestId(), ...issuerFields(issuer) };
+    if (request.details !== undefined) {
+      await this.#requireFeatureLevel(ISSUER_DETAILS_FEATURE_LEVEL, "an issuer with several audiences, console sign-in or roles", options);
+    }
+    await this.#connection.call("change", Access.method.putIssuer, request, options);
   }
 
   /** Its users' tokens are refused from then on. */

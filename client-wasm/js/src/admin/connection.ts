@@ -2,6 +2,8 @@
 
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 
+import { unless } from "../abort.js";
+import { endedBy } from "../ended-by.js";
 import { endpointsOf, isDowngrade } from "../endpoints.js";
 import type { ErrorCode } from "../errors.js";
 import { FetchTransport } from "../fetch-transport.js";
@@ -146,13 +148,15 @@ export class Connection {
 
   /** One request with the credentials and the timeout; a second one if a refused token can be refreshed. */
   async #authorized<T>(options: CallState, send: (attempt: Attempt) => Promise<T>, refresh = false): Promise<T> {
-    const { headers, user } = await this.#credentials(refresh);
+    // A token function may wait for its user to sign in again.
+    const { headers, user } = await unless(options.signal, this.#credentials(refresh));
     const change = changeOfUser(options.user, user);
     if (change !== undefined) throw new AdminError(change.code, change.message);
     options.user = user;
     const timeout = AbortSignal.timeout(options.timeout ?? this.timeoutMs);
+    const end = new AbortController();
     try {
-      return await send({ headers, signal: options.signal ? AbortSignal.any([options.signal, timeout]) : timeout });
+      return await endedBy(end, [options.signal, timeout], () => send({ headers, signal: end.signal }));
     } catch (error) {
       options.signal?.throwIfAborted();
       if (!(error instanceof AdminError)) {

@@ -117,11 +117,19 @@ function scopeOf({ bucket, prefix, verbs }: Pick<KeyScope, keyof api.KeyScope>):
   return { bucket, prefix, verbs: verbs as Verb[] };
 }
 
-export function issuersOf({ issuers, withSecret }: ListIssuersResponse): api.Issuer[] {
-  return issuers.map((issuer) => ({
-    ...pick(issuer, "name", "url", "audience", "jwksUrl", "publicKey", "algorithms"),
-    hasSecret: withSecret.includes(issuer.name),
-  }));
+export function issuersOf({ issuers, withSecret, details }: ListIssuersResponse): api.ListedIssuer[] {
+  return issuers.map((issuer) => {
+    const { moreAudiences = [], console = false, consoleScopes = "", admin = [], monitor = [] } = details[issuer.name] ?? {};
+    return {
+      ...pick(issuer, "name", "url", "audience", "jwksUrl", "publicKey", "algorithms"),
+      hasSecret: withSecret.includes(issuer.name),
+      moreAudiences,
+      console,
+      consoleScopes,
+      admin,
+      monitor,
+    };
+  });
 }
 
 export function uploadsOf({ uploads, truncated }: ListUploadsResponse): api.UploadList {

@@ -52,8 +52,22 @@ export interface KeyImport extends KeyRequest {
   readonly secretAccessKey: string;
 }
 
+/** The settings of an issuer that need feature level 5. */
+export interface IssuerDetails {
+  /** Tokens for these audiences are accepted too. At most 15. */
+  readonly moreAudiences?: readonly string[];
+  /** Whether the console offers this issuer for signing in, with `audience` as its client id. Not with a `secret`. */
+  readonly console?: boolean;
+  /** The scopes that the console asks for, separated by spaces. Default: `openid profile email`. */
+  readonly consoleScopes?: string;
+  /** Up to 32 entries `CLAIM=VALUE`. A user who matches any of them is an administrator. Not for the issuer `default`. */
+  readonly admin?: readonly string[];
+  /** Up to 32 entries `CLAIM=VALUE`. A user who matches any of them, and none of `admin`, has a monitor key's rights. */
+  readonly monitor?: readonly string[];
+}
+
 /** A source of users' JWTs. Without `jwksUrl`, `publicKey` and `secret`, its keys are found by OIDC discovery. */
-export interface IssuerRequest {
+export interface IssuerRequest extends IssuerDetails {
   /** What rules call it. Default: `default`, which rules without an issuer mean. */
   readonly name?: string;
   /** The tokens' `iss`. */
@@ -69,11 +83,14 @@ export interface IssuerRequest {
   readonly algorithms?: readonly string[];
 }
 
-/** An issuer as it is listed. Settings that it does not have are empty. */
-export interface Issuer extends Required<Omit<IssuerRequest, "secret">> {
+/** An issuer without its secret. The package returns a {@link ListedIssuer}, which has no optional fields. */
+export interface Issuer extends Required<Omit<IssuerRequest, "secret" | keyof IssuerDetails>>, IssuerDetails {
   /** False also from nodes older than 0.2. */
   readonly hasSecret: boolean;
 }
+
+/** An entry of `listIssuers`. Settings that the issuer does not have are empty. */
+export interface ListedIssuer extends Omit<Issuer, keyof IssuerDetails>, Required<IssuerDetails> {}
 
 /** An access key without its secret. The package returns a {@link ListedKey}, which has fewer optional fields. */
 export interface AccessKey extends Required<Omit<KeyRequest, "expires" | "scopes">> {
