@@ -87,9 +87,12 @@ async function putAndSave({ endpoints, key }) {
   const store = new holdfast.Store({ bucket: "e2e", endpoints });
   await store.put(key, file);
   if ((await store.unfinished()).length > 0) throw new Error("it is stored, and told as unfinished");
-  const handle = await (await navigator.storage.getDirectory()).getFileHandle("half", { create: true });
-  await store.saveTo(key, handle);
-  const [before, after] = await Promise.all([file, await handle.getFile()].map(async (blob) => new Uint32Array(await blob.arrayBuffer())));
+  // WebKitGTK has no private file system, so there the object is saved into a stream.
+  const handle = await (await navigator.storage?.getDirectory())?.getFileHandle("half", { create: true });
+  const parts = [];
+  await store.saveTo(key, handle ?? new WritableStream({ write: (part) => void parts.push(part) }));
+  const saved = handle ? await handle.getFile() : new Blob(parts);
+  const [before, after] = await Promise.all([file, saved].map(async (blob) => new Uint32Array(await blob.arrayBuffer())));
   if (after.length !== before.length || after.some((word, at) => word !== before[at])) throw new Error("it came back changed");
   return sent;
 }
