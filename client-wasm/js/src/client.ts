@@ -6,7 +6,7 @@ import { Caller } from "./caller.js";
 import { Channel } from "./channel.js";
 import { ConnectionMonitor, OFFLINE } from "./connection.js";
 import type { Connection } from "./connection-types.js";
-import { type CoreHandle, type CoreSource, loadCore } from "./core-host.js";
+import { type CoreHandle, type CoreSource, loadCore, requireWebAssembly } from "./core-host.js";
 import { Discovery } from "./discovery.js";
 import { errorOf } from "./errors.js";
 import { FirstReads } from "./first-reads.js";
@@ -108,6 +108,8 @@ export class Client {
   async load(limits: Limits): Promise<void> {
     throwIfEnded(limits);
     while (!this.#isLoaded) {
+      // Outside the `try`, which would wait for the network.
+      requireWebAssembly();
       const message = "the wasm core was not loaded in time: nothing was sent";
       try {
         await within(waitDeadline(limits), signalsOf(limits), loadCore(this.#source, this.#engine), () => errorOf({ code: "timeout", message }));

@@ -29,8 +29,21 @@ let memory: WebAssembly.Memory | undefined;
 /** Rises with every trap: what was made under an older number is gone. */
 let generation = 0;
 
+/** False in React Native, and in a browser that has it turned off, as Safari's Lockdown Mode does. */
+export function hasWebAssembly(): boolean {
+  return typeof WebAssembly !== "undefined";
+}
+
+/** Throws `invalid` in a runtime that can never load the core. */
+export function requireWebAssembly(): void {
+  if (!hasWebAssembly()) {
+    throw errorOf({ code: "invalid", message: "this runtime has no WebAssembly: use tus or plain HTTP (docs/native-apps.md)" });
+  }
+}
+
 /** Loads the core and the part with its bindings, once. A failure is not remembered. */
-export function loadCore(source: CoreSource, part: PartSource<Bindings>): Promise<void> {
+export async function loadCore(source: CoreSource, part: PartSource<Bindings>): Promise<void> {
+  requireWebAssembly();
   // A failure waits for both, or the next attempt would join a request of this one.
   loading ??= Promise.allSettled([source(), part.load?.()]).then(([wasm, script]) => {
     if (wasm.status === "rejected") throw wasm.reason;

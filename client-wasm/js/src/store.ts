@@ -7,7 +7,7 @@ import { Caller } from "./caller.js";
 import { Client, type View } from "./client.js";
 import { conditionOf } from "./conditions.js";
 import type { Connection } from "./connection-types.js";
-import { CoreHandle, type CoreSource, Method } from "./core-host.js";
+import { CoreHandle, type CoreSource, Method, requireWebAssembly } from "./core-host.js";
 import { endedBy } from "./ended-by.js";
 import { endpointsOf } from "./endpoints.js";
 import { errorOf, NotFoundError } from "./errors.js";
@@ -161,6 +161,8 @@ export class BaseStore {
 
   async #put(key: string, body: PutBody, given: PutOptions, control: UploadControl): Promise<ObjectInfo> {
     control.signal.throwIfAborted();
+    // Before a stream is touched, so that the caller can send it another way.
+    requireWebAssembly();
     const options = this.#bound(given);
     const reading = new AbortController();
     return endedBy(reading, [control.signal, this.#client.closed], async () => {

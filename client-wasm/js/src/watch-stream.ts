@@ -4,6 +4,7 @@ import { unless } from "./abort.js";
 import type { Caller } from "./caller.js";
 import { requestIdOfRejection } from "./channel.js";
 import type { Client } from "./client.js";
+import { hasWebAssembly } from "./core-host.js";
 import { errorOf, type Fault, StoreError } from "./errors.js";
 import { backoffMs, limitsOf, now, sleep } from "./limits.js";
 import { Refusal } from "./refusal.js";
@@ -186,7 +187,9 @@ export class WatchStream {
       return backoffMs(0, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
     }
     // A grant that has ended does not come back.
-    const isFinal = this.#refusals >= REFUSALS_MAX || (error.code === "forbidden" && this.client.grant !== "");
+    const hasGrantEnded = error.code === "forbidden" && this.client.grant !== "";
+    const lacksCore = error.code === "invalid" && !hasWebAssembly();
+    const isFinal = this.#refusals >= REFUSALS_MAX || hasGrantEnded || lacksCore;
     for (const view of this.#active()) {
       if (isFinal) {
         view.onFailed(error);
