@@ -77,4 +77,8 @@ async function operateGallery(page) {
   assert.match(await page.getByRole("img").getAttribute("alt"), /^users\/bob\/.*dog\.jpg$/);
   await page.setInputFiles("input", { name: "dog.jpg", mimeType: "image/jpeg", buffer });
   await page.getByRole("img").nth(1).waitFor();
+
+  // By its path, so that the browser chooses the type.
+  await page.setInputFiles("input", join(ROOT, "tests/images/heic/phone.heic"));
+  await page.waitForFunction(() => document.querySelector("img[alt$='phone.heic']")?.naturalHeight > 0);
 }
