@@ -3,20 +3,18 @@
 // usage: node client-wasm/server/pack.mjs --binary FILE --out DIR
 
 import { execFileSync } from "node:child_process";
-import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 
-import { platformPackage } from "./src/binary.mjs";
-import { stageLauncher } from "./stage.mjs";
+import { stageBinary, stageLauncher } from "./stage.mjs";
 
 const LAUNCHER = fileURLToPath(new URL(".", import.meta.url));
 const CLIENT = join(LAUNCHER, "../js");
-const LICENSE = join(LAUNCHER, "../../LICENSE");
 
-const { version, license } = JSON.parse(readFileSync(join(LAUNCHER, "package.json"), "utf8"));
+const { version } = JSON.parse(readFileSync(join(LAUNCHER, "package.json"), "utf8"));
 
 const staging = mkdtempSync(join(tmpdir(), "holdfast-pack-"));
 try {
@@ -24,7 +22,7 @@ try {
   if (!binary || !out) throw new Error("usage: node client-wasm/server/pack.mjs --binary FILE --out DIR");
   checkInputs(resolve(binary));
   mkdirSync(out, { recursive: true });
-  const folders = [CLIENT, stageLauncher(join(staging, "launcher")), stageBinary(binary)];
+  const folders = [CLIENT, stageLauncher(join(staging, "launcher")), stageBinaryWithNotices(binary)];
   const args = ["pack", "--loglevel=warn", "--cache", join(staging, "cache"), "--no-update-notifier"];
   execFileSync("npm", [...args, "--pack-destination", resolve(out), ...folders], { cwd: staging, stdio: "inherit" });
 } catch (error) {
@@ -42,23 +40,8 @@ function checkInputs(binary) {
 }
 
 /** @param {string} binary */
-function stageBinary(binary) {
-  const folder = join(staging, "binary");
-  const manifest = {
-    name: platformPackage(),
-    version,
-    description: `The ${process.platform}-${process.arch} binary of holdfast-server`,
-    license,
-    os: [process.platform],
-    cpu: [process.arch],
-    ...(process.platform === "linux" && { libc: ["glibc"] }),
-    // Yarn cannot run a binary from inside a zip file.
-    preferUnplugged: true,
-  };
-  cpSync(binary, join(folder, "bin/holdfast"), { dereference: true });
-  chmodSync(join(folder, "bin/holdfast"), 0o755);
-  cpSync(LICENSE, join(folder, "LICENSE"));
+function stageBinaryWithNotices(binary) {
+  const folder = stageBinary(join(staging, "binary"), binary);
   execFileSync(process.execPath, [join(LAUNCHER, "notices.mjs"), join(folder, "THIRD-PARTY-NOTICES")]);
-  writeFileSync(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   return folder;
 }

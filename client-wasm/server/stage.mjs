@@ -1,7 +1,7 @@
-// Lays out the launcher's package from this repository: for packing, and for examples and tests that run it unpacked.
+// Lays out the launcher's and the binary's packages from this repository: for packing, and for examples and tests that run them unpacked.
 
 import assert from "node:assert/strict";
-import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -17,7 +17,7 @@ const manifestOf = (folder) => JSON.parse(readFileSync(join(folder, "package.jso
  * @param {string} folder
  */
 export function stageLauncher(folder) {
-  for (const name of ["package.json", "README.md", "src"]) {
+  for (const name of ["package.json", "README.md", "src", "template"]) {
     cpSync(join(LAUNCHER, name), join(folder, name), { recursive: true });
   }
   cpSync(join(LAUNCHER, "../../LICENSE"), join(folder, "LICENSE"));
@@ -26,6 +26,31 @@ export function stageLauncher(folder) {
     assert.equal(manifestOf(source).version, version, `client-wasm/js must have version ${version} of ${name}`);
     cpSync(source, join(folder, "node_modules", name), { recursive: true });
   }
+  return folder;
+}
+
+/**
+ * Lays out the package with this platform's binary, without the third-party notices.
+ * @param {string} folder
+ * @param {string} binary
+ */
+export function stageBinary(folder, binary) {
+  const { version, license } = manifestOf(LAUNCHER);
+  const manifest = {
+    name: platformPackage(),
+    version,
+    description: `The ${process.platform}-${process.arch} binary of holdfast-server`,
+    license,
+    os: [process.platform],
+    cpu: [process.arch],
+    ...(process.platform === "linux" && { libc: ["glibc"] }),
+    // Yarn cannot run a binary from inside a zip file.
+    preferUnplugged: true,
+  };
+  cpSync(binary, join(folder, "bin/holdfast"), { dereference: true });
+  chmodSync(join(folder, "bin/holdfast"), 0o755);
+  cpSync(join(LAUNCHER, "../../LICENSE"), join(folder, "LICENSE"));
+  writeFileSync(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   return folder;
 }
 

@@ -8,6 +8,10 @@ const require = createRequire(import.meta.url);
 /** @type {{ version: string, optionalDependencies: Record<string, string> }} */
 const { version, optionalDependencies } = require("../package.json");
 
+export const VERSION = version;
+/** The names of the packages that hold a binary. */
+export const PLATFORM_PACKAGES = Object.keys(optionalDependencies);
+
 /** The name of the package with this platform's binary. Throws if the platform is unsupported. */
 export function platformPackage() {
   const platform = `${process.platform}-${process.arch}`;
@@ -28,7 +32,13 @@ export function findBinary() {
     const libc = process.platform === "linux" ? " The binary needs glibc; Alpine is not supported." : "";
     throw new Error(`the package ${name} is not installed. ${advice}, without --omit=optional.${libc}`, { cause });
   }
-  const installed = require(manifest).version;
+  const { version: installed, isPlaceholder } = require(manifest);
+  if (isPlaceholder) {
+    const tarball = `./vendor/${name}-${version}.tgz`;
+    throw new Error(
+      `this app was created on another platform. Copy ${tarball} from the release, and run: npm install --save-optional ${tarball}`,
+    );
+  }
   if (installed !== version) throw new Error(`${name} has version ${installed}, not ${version}. ${advice}.`);
   return join(dirname(manifest), "bin", "holdfast");
 }

@@ -1,7 +1,10 @@
 #!/usr/bin/env node
-// The `holdfast` program of the npm package: starts a local store, or passes a subcommand to the binary.
+// The `holdfast` program of the npm package: starts a local store, runs a command of the starter, or passes a subcommand to the binary.
 
 import { findBinary } from "./binary.mjs";
+import { create } from "./create/create.mjs";
+import { deploy } from "./deploy/deploy.mjs";
+import { dev } from "./dev.mjs";
 import { launch } from "./launch.mjs";
 import { startLocalStore } from "./local-store.mjs";
 import { parseOptions, USAGE, UsageError } from "./options.mjs";
@@ -9,11 +12,16 @@ import { startSecuredStore } from "./secured-store.mjs";
 
 const args = process.argv.slice(2);
 const [first] = args;
+const starterCommand = new Map(Object.entries({ create, dev, deploy })).get(first ?? "");
+const wantsHelp = args.includes("--help") || args.includes("-h");
 
 try {
-  if (first !== undefined && (!first.startsWith("-") || first === "--version" || first === "-V")) {
+  if (starterCommand) {
+    if (wantsHelp) console.log(USAGE);
+    else await starterCommand(args.slice(1));
+  } else if (first !== undefined && (!first.startsWith("-") || first === "--version" || first === "-V")) {
     await launch(findBinary(), args);
-  } else if (args.includes("--help") || args.includes("-h")) {
+  } else if (wantsHelp) {
     console.log(`${USAGE}\n`);
     await launch(findBinary(), ["--help"]);
   } else {

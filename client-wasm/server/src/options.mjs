@@ -1,4 +1,4 @@
-// The command line of the development store.
+// The command lines of the development store and the starter.
 
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -12,6 +12,11 @@ const PORT_MAX = 65_535;
 
 export const USAGE = `Usage: npx holdfast-server [OPTIONS]    Start a local store for development
        npx holdfast-server <COMMAND>    Run a command of the holdfast program
+
+Commands for a React app with sign-in:
+  create <FOLDER> [--packages <FOLDER>]  Write a new app; --packages holds the release's tarballs
+  dev [VITE OPTIONS]                     Run the app in this folder, with a local store
+  deploy [--dry-run] [--overwrite]       Build it, apply its rules and publish it, as deploy.json says
 
 Options:
       --port <PORT>        Port on ${HOST}; 0 picks a free one [default: 7070]
@@ -53,6 +58,19 @@ export function parseOptions(args) {
   const tokenPort = parsePort("--token-port", values["token-port"] ?? String(port && port + 1));
   if (port !== 0 && tokenPort === port) throw new UsageError("--token-port must differ from --port");
   return { ...store, rules: { file: values.rules, bucket: values.bucket ?? "demo", tokenPort } };
+}
+
+/**
+ * Parses the arguments of one of the starter's commands.
+ * @template {import("node:util").ParseArgsConfig} T
+ * @param {T} config
+ */
+export function parseCommand(config) {
+  try {
+    return parseArgs(config);
+  } catch (error) {
+    throw new UsageError(/** @type {Error} */ (error).message);
+  }
 }
 
 /** @param {string[]} args */

@@ -23,7 +23,18 @@ const INVALID = 2;
  * @param {Options} options
  * @param {Rules} rules
  */
-export async function startSecuredStore(binary, { port, dataDir }, rules) {
+export async function startSecuredStore(binary, options, rules) {
+  const { endpoint, tokenUrl } = await runSecuredStore(binary, options, rules);
+  console.log(banner(endpoint, tokenUrl, options.dataDir, rules));
+}
+
+/**
+ * Starts the store and its token endpoint, and resolves once the rules are in force. This process ends with the node.
+ * @param {string} binary
+ * @param {Pick<Options, "port" | "dataDir">} options
+ * @param {Rules} rules
+ */
+export async function runSecuredStore(binary, { port, dataDir }, rules) {
   const content = readRules(rules.file);
   if (content instanceof RulesError) throw content;
   if (port !== 0) await availablePort(port);
@@ -44,11 +55,11 @@ export async function startSecuredStore(binary, { port, dataDir }, rules) {
     tokens.closeAllConnections();
     throw error;
   }
-  console.log(banner(endpoint, tokenUrl, dataDir, rules));
   void followRules(rules.file, content, async (changed) => {
     await operator.setRules(rules, changed);
     console.log(`Reloaded ${rules.file}.`);
   });
+  return { server, endpoint, tokenUrl };
 }
 
 /** Runs the CLI with the admin key, and passes on what it prints. */

@@ -4,6 +4,7 @@ import type { Store } from "holdfast";
 import { useUploads } from "holdfast/react";
 
 import { nameOf } from "./library";
+import { uploadErrorText } from "./text";
 
 export function Uploads({ store }: { store: Store }) {
   const { uploads, clear } = useUploads(store);
@@ -15,7 +16,8 @@ export function Uploads({ store }: { store: Store }) {
       {shown.map(({ id, key, loaded, total, error, cancel, retry }) => (
         <div key={id}>
           <span>{nameOf(key)}</span>
-          {error ? <span role="alert">{error.message}</span> : <progress aria-label={nameOf(key)} value={loaded} max={total} />}
+          {error && <span role="alert" title={error.message}>{uploadErrorText(error)}</span>}
+          {!error && <progress aria-label={nameOf(key)} value={loaded} max={total} />}
           <button type="button" onClick={error ? retry : cancel}>{error ? "Retry" : "Cancel"}</button>
         </div>
       ))}
