@@ -5,8 +5,8 @@ import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 
 export const BUILD_FOLDER = "dist";
-/** Part of the request in the template's `src/auth/local.ts`. */
-const LOCAL_SIGN_IN = "/token?user=";
+/** The storage key in the template's `src/auth/local.ts`. */
+const LOCAL_SIGN_IN = "holdfast-development-user";
 
 /** Returns the built index page. @param {string} adminKey */
 export function buildApp(adminKey) {

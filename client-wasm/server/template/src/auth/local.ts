@@ -2,7 +2,8 @@
 
 import type { Auth, Session } from "./session";
 
-const USER_KEY = "local-user";
+/** `npm run deploy` refuses a build that contains this name. */
+const USER_KEY = "holdfast-development-user";
 
 export const auth: Auth = {
   asksForName: true,
