@@ -214,7 +214,7 @@ test("files on an open node that is reachable only under /storage/", async (t) =
     await tab.click("Switch theme");
     await page.reload();
     await tab.click("Cluster", "link");
-    assert.equal(await page.evaluate("document.documentElement.style.colorScheme"), "dark");
+    assert.equal(await page.evaluate("getComputedStyle(document.documentElement).colorScheme"), "dark");
     await tab.sees(/Total [\d.]+\/s/);
     await page.goBack();
     await tab.sees(/^Live$/);

@@ -2,15 +2,15 @@
 
 import { savedTheme } from "../session/storage.js";
 
-const { style } = document.documentElement;
+const { dataset } = document.documentElement;
 
 export function restoreTheme(): void {
-  style.colorScheme = savedTheme.read() ?? "";
+  dataset.theme = savedTheme.read() ?? "";
 }
 
 export function toggleTheme(): void {
   const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
-  const next = (style.colorScheme || system) === "dark" ? "light" : "dark";
-  style.colorScheme = next === system ? "" : next;
-  savedTheme.write(style.colorScheme || undefined);
+  const next = (dataset.theme || system) === "dark" ? "light" : "dark";
+  dataset.theme = next === system ? "" : next;
+  savedTheme.write(dataset.theme || undefined);
 }
