@@ -3,6 +3,7 @@ import type { Store } from "holdfast";
 import { safeName } from "holdfast/folders";
 import { useId, useState } from "react";
 import { type Entry, nameOf } from "../files/entry.js";
+import { tallyOf } from "../files/tally.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { formatBytes, plural } from "../ui/format.js";
 import { ErrorNotice, Loading, Notice } from "../ui/states.js";
@@ -54,7 +55,7 @@ export function ArchiveDialog({ store, folder, entries, onClose }: Props) {
       {plan && (
         <div>
           <strong>
-            {plural(plan.members.length, "file")}, {formatBytes(plan.bytes)}
+            {plural(tallyOf(plan.members).files, "file")}, {formatBytes(plan.bytes)}
           </strong>
           {loaded !== undefined && (
             <>

@@ -3,6 +3,7 @@
 import type { ObjectInfo, Store } from "holdfast";
 import { zip, zipEntries } from "holdfast/folders";
 import type { Entry } from "../files/entry.js";
+import { isFolderMarker } from "../files/tally.js";
 import { formatBytes, formatNumber } from "../ui/format.js";
 import { BLOB_BYTES_MAX as BYTES_MAX, blobOf } from "./blob.js";
 
@@ -13,7 +14,7 @@ export interface Plan {
   readonly folder: string;
   readonly members: readonly ObjectInfo[];
   readonly bytes: number;
-  /** The number of members whose paths differ from their keys. */
+  /** The number of files whose paths differ from their keys. */
   readonly renamed: number;
 }
 
@@ -23,7 +24,7 @@ export async function planArchive(store: Store, folder: string, entries: Entry[]
   let [bytes, renamed] = [0, 0];
   for await (const { object, path } of zipEntries(store, folder, { only: entries, signal })) {
     members.push(object);
-    if (folder + path !== object.key) renamed++;
+    if (folder + path !== object.key && !isFolderMarker(object.key)) renamed++;
     bytes += object.size;
     if (members.length > FILES_MAX) throw tooLarge(`${formatNumber(FILES_MAX)} files`);
     if (bytes > BYTES_MAX) throw tooLarge(formatBytes(BYTES_MAX));

@@ -10,6 +10,7 @@ import { plural } from "../ui/format.js";
 import { EndingNotice, endsAny } from "./ended-sharing.js";
 import { type Entry, keyOf } from "./entry.js";
 import { KeyList } from "./key-list.js";
+import { formatTally, NOTHING, tallyOf, totalOf } from "./tally.js";
 
 /** Keys between progress reports. */
 const BATCH_KEYS = 250;
@@ -38,7 +39,7 @@ interface Props {
 export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onEnded, onClose }: Props) {
   const { hasToken } = useSession();
   const folders = entries.filter((entry) => typeof entry === "string");
-  const [progress, setProgress] = useState(0);
+  const [progress, setProgress] = useState(NOTHING);
   const deleted = useRef<string[]>([]).current;
   const ended = useRef<EndedSharing[]>([]).current;
   const query = useVersioning(store, prefix);
@@ -57,8 +58,9 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onEnd
         signal.throwIfAborted();
         // Without the signal: an undo needs the outcome for every key.
         const results = await store.deleteMany(keys);
-        deleted.push(...keys.filter((_, at) => results[at]?.ok && results[at].value));
-        setProgress(deleted.length);
+        const done = keys.filter((_, at) => results[at]?.ok && results[at].value);
+        deleted.push(...done);
+        setProgress((before) => tallyOf(done, before));
         const errors = results.flatMap((result) => (result.ok ? [] : [result.error]));
         if (errors.length > 0) throw errors.find(({ code }) => code === "outcome-unknown") ?? errors[0];
       }
@@ -75,7 +77,7 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onEnd
       title={`Delete ${plural(entries.length, "item")}?`}
       confirm="Delete"
       tone="danger"
-      progress={progress > 0 && `${plural(progress, "file")} deleted`}
+      progress={totalOf(progress) > 0 && `${formatTally(progress)} deleted`}
       action={remove}
       onClose={onClose}
     >

@@ -3,11 +3,13 @@
 import { useMutation } from "@tanstack/react-query";
 import type { Store } from "holdfast";
 import { Download, Link, Pencil, RefreshCw, Trash2 } from "lucide-react";
+import { useMemo } from "react";
 import { saveObject } from "../download/save.js";
 import { Button, IconButton } from "../ui/controls.js";
 import { formatNumber, plural } from "../ui/format.js";
 import { Badge, ErrorNotice } from "../ui/states.js";
 import type { Entry } from "./entry.js";
+import { tallyOf } from "./tally.js";
 import type { Listing } from "./use-listing.js";
 
 const STATUS = {
@@ -32,6 +34,7 @@ interface Props {
 
 export function ListingFooter({ store, listing, selected, onSelectAll, onShare, onRename, onDelete, onArchive }: Props) {
   const { entries, prefixes, objects, status } = listing;
+  const { files } = useMemo(() => tallyOf(objects), [objects]);
   const only = selected.length === 1 ? selected[0] : undefined;
   const file = typeof only === "object" ? only : undefined;
   const save = useMutation({ mutationFn: (key: string) => saveObject(store, key) });
@@ -51,7 +54,7 @@ export function ListingFooter({ store, listing, selected, onSelectAll, onShare, 
         <span className="grow muted">
           {selected.length > 0
             ? `${formatNumber(selected.length)} selected`
-            : entries.length > 0 && `${plural(prefixes.length, "folder")}, ${plural(objects.length, "file")}`}
+            : entries.length > 0 && `${plural(prefixes.length, "folder")}, ${plural(files, "file")}`}
         </span>
         {selected.length > 0 && (
           <span className="row selection-actions">

@@ -46,7 +46,7 @@ export function RenameDialog({ store, entry, onDone, onEnded, onClose }: RenameP
       const result = await renamePrefix(store, from, to, { signal, onProgress: (now) => setMoved(moved + now.moved) });
       ended.push(result);
       onEnded([...ended]);
-      if (result.remaining > 0) throw new Error(`${plural(result.remaining, "file")} arrived meanwhile. Rename again to move the rest.`);
+      if (result.remaining > 0) throw new Error(`${plural(result.remaining, "item")} arrived meanwhile. Rename again to move the rest.`);
     } else {
       if (to.endsWith("/")) throw new Error("The path must end with a file name.");
       await store.rename(from, to, { signal, ifNoneMatch: "*" }).catch(onConflict(`"${to}" already exists, or the source has changed.`));
@@ -58,7 +58,7 @@ export function RenameDialog({ store, entry, onDone, onEnded, onClose }: RenameP
       title={isFolder ? "Rename folder" : "Rename file"}
       confirm={isWarned ? "Rename anyway" : "Rename"}
       disabled={to === from}
-      progress={isFolder && moved > 0 && `${plural(moved, "file")} moved`}
+      progress={isFolder && moved > 0 && `${plural(moved, "item")} moved`}
       action={rename}
       onClose={onClose}
     >

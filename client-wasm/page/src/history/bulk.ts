@@ -1,8 +1,8 @@
 /** Undeletes or purges many keys. A key that is refused does not hold up the others. */
 
 import type { ErrorCode, Store } from "holdfast";
+import { formatTally, tallyOf } from "../files/tally.js";
 import { codeOf, messageOf } from "../ui/errors.js";
-import { plural } from "../ui/format.js";
 import { firstItems } from "./first-items.js";
 
 /** HTTP/1.1 has six connections for the whole page. */
@@ -38,7 +38,7 @@ async function forEachKey(keys: Keys, done: string, { signal, onDone }: Options,
   const queue = (async function* () {
     yield* keys;
   })();
-  const refusals: string[] = [];
+  const refusals: { key: string; reason: string }[] = [];
   const work = async () => {
     for await (const { key } of queue) {
       signal?.throwIfAborted();
@@ -48,11 +48,11 @@ async function forEachKey(keys: Keys, done: string, { signal, onDone }: Options,
       } catch (error) {
         const code = error instanceof ExistsAgain ? "condition-failed" : codeOf(error);
         if (!REFUSALS.includes(code)) throw error;
-        refusals.push(code === "condition-failed" ? `"${key}" exists again, and stays as it is.` : messageOf(error));
+        refusals.push({ key, reason: code === "condition-failed" ? `"${key}" exists again, and stays as it is.` : messageOf(error) });
       }
     }
   };
   const results = await Promise.allSettled(Array.from({ length: REQUESTS_MAX }, work));
   for (const result of results) if (result.status === "rejected") throw result.reason;
-  if (refusals.length > 0) throw new Error(`${plural(refusals.length, "file")} could not be ${done}. ${refusals[0]}`);
+  if (refusals[0] !== undefined) throw new Error(`${formatTally(tallyOf(refusals))} could not be ${done}. ${refusals[0].reason}`);
 }

@@ -3,6 +3,7 @@
 import type { Store, TrashEntry, VersionInfo } from "holdfast";
 import { useState } from "react";
 import { KeyList } from "../files/key-list.js";
+import { formatTally, NOTHING, tallyOf, totalOf } from "../files/tally.js";
 import { useSession } from "../session/session.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { formatTime, plural } from "../ui/format.js";
@@ -40,19 +41,21 @@ export function PurgeVersionDialog({ store, version, onChanged, onClose }: Props
 
 /** Without `entries` it empties the trash under the prefix. */
 export function PurgeTrashDialog({ store, prefix, entries, onChanged, onClose }: Props & { prefix: string; entries?: TrashEntry[] }) {
-  const [purged, setPurged] = useState(0);
+  const [purged, setPurged] = useState(NOTHING);
+  // Emptying the trash reports no keys, so its count includes folder markers.
+  const [emptied, setEmptied] = useState(0);
   const [bypassGovernance, setBypass] = useState(false);
   const hasLock = useHasLock(store.bucket);
   const purge = (signal: AbortSignal) =>
     entries
-      ? purgeKeys(store, entries, bypassGovernance, { signal, onDone: () => setPurged((count) => count + 1) })
-      : store.trash.empty(prefix, { signal, bypassGovernance, all: true, onProgress: (soFar) => setPurged(purged + soFar.purged) });
+      ? purgeKeys(store, entries, bypassGovernance, { signal, onDone: (key) => setPurged((before) => tallyOf([key], before)) })
+      : store.trash.empty(prefix, { signal, bypassGovernance, all: true, onProgress: (soFar) => setEmptied(emptied + soFar.purged) });
   return (
     <ActionDialog
-      title={entries ? `Purge ${plural(entries.length, "file")}?` : `Empty the trash of ${store.bucket}/${prefix}?`}
+      title={entries ? `Purge ${formatTally(tallyOf(entries))}?` : `Empty the trash of ${store.bucket}/${prefix}?`}
       confirm={entries ? "Purge" : "Empty trash"}
       tone="danger"
-      progress={purged > 0 && `${plural(purged, "file")} purged`}
+      progress={totalOf(purged) + emptied > 0 && `${entries ? formatTally(purged) : plural(emptied, "item")} purged`}
       action={(signal) => purge(signal).finally(onChanged)}
       onClose={onClose}
     >

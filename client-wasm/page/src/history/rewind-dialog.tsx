@@ -3,6 +3,7 @@
 import { useQuery } from "@tanstack/react-query";
 import type { RewindChange, RewindResult, Store } from "holdfast";
 import { useRef, useState } from "react";
+import { formatTally, NOTHING, tallyOf, totalOf } from "../files/tally.js";
 import { Button, Field } from "../ui/controls.js";
 import { ActionDialog, InfoDialog } from "../ui/dialog.js";
 import { messageOf } from "../ui/errors.js";
@@ -44,7 +45,7 @@ export function RewindDialog(props: Props) {
 function Rewind({ title, store, prefix, onUndoable, onClose }: Props & { title: string }) {
   const [time, setTime] = useState(() => localTime(new Date(Date.now() - HOUR_MS)));
   const [checked, setChecked] = useState(0);
-  const [changed, setChanged] = useState(0);
+  const [changed, setChanged] = useState(NOTHING);
   const [isRunning, setRunning] = useState(false);
   // Of the first attempt, so that an undo also covers what it changed before an error.
   const began = useRef<Date>(undefined);
@@ -67,12 +68,17 @@ function Rewind({ title, store, prefix, onUndoable, onClose }: Props & { title: 
     let count = changed;
     setRunning(true);
     try {
-      await rewind(store, prefix, new Date(time), signal, (files, start) => {
-        began.current ??= start;
-        count += files;
-        setChanged(count);
+      await rewind(store, prefix, new Date(time), {
+        signal,
+        onBegan(start) {
+          began.current ??= start;
+        },
+        onKey(key) {
+          count = tallyOf([key], count);
+          setChanged(count);
+        },
       });
-      onUndoable(undoable(`Restored to ${formatTime(new Date(time))}: ${plural(count, "file")} changed.`));
+      onUndoable(undoable(`Restored to ${formatTime(new Date(time))}: ${formatTally(count)} changed.`));
     } catch (error) {
       // A page that was cut off may have changed files that were never reported.
       if (began.current) onUndoable(undoable(`The restore to ${formatTime(new Date(time))} is incomplete.`));
@@ -85,7 +91,7 @@ function Rewind({ title, store, prefix, onUndoable, onClose }: Props & { title: 
     const before = began.current ?? new Date();
     return {
       message: `${outcome} Undo returns the whole folder to ${formatTime(before)}.`,
-      undo: (signal, onFiles) => rewind(store, prefix, before, signal, onFiles),
+      undo: (signal, onKey) => rewind(store, prefix, before, { signal, onKey }),
     };
   };
   const plan = preview.isSuccess && !preview.isFetching ? preview.data : undefined;
@@ -95,7 +101,7 @@ function Rewind({ title, store, prefix, onUndoable, onClose }: Props & { title: 
       title={title}
       confirm="Restore"
       disabled={planned === 0}
-      progress={changed > 0 && `${plural(changed, "file")} changed`}
+      progress={totalOf(changed) > 0 && `${formatTally(changed)} changed`}
       action={restore}
       onClose={onClose}
     >
@@ -106,10 +112,10 @@ function Rewind({ title, store, prefix, onUndoable, onClose }: Props & { title: 
           Preview changes
         </Button>
       </div>
-      {preview.isFetching && <small role="status">{plural(checked, "file")} checked so far.</small>}
+      {preview.isFetching && <small role="status">{plural(checked, "item")} checked so far.</small>}
       <ErrorNotice error={preview.error} />
       {plan && <Plan {...plan} />}
-      {isRunning && <progress aria-label="Restored" value={changed} max={planned} />}
+      {isRunning && <progress aria-label="Restored" value={totalOf(changed)} max={planned} />}
     </ActionDialog>
   );
 }
@@ -133,10 +139,10 @@ function Plan({ counts, changes }: { counts: RewindResult; changes: readonly Rew
         ))}
         {differing(counts) > changes.length && <li>and {formatNumber(differing(counts) - changes.length)} more</li>}
       </ul>
-      {gone > 0 && <Notice tone="warn">{plural(gone, "file")} cannot be restored: the version of that time is no longer kept.</Notice>}
+      {gone > 0 && <Notice tone="warn">{plural(gone, "item")} cannot be restored: the version of that time is no longer kept.</Notice>}
       {counts.failed > 0 && (
         <Notice tone="warn">
-          {plural(counts.failed, "file")} would be refused. {failure && messageOf(failure.error)}
+          {plural(counts.failed, "item")} would be refused. {failure && messageOf(failure.error)}
         </Notice>
       )}
     </>
@@ -147,19 +153,27 @@ function differing({ restored, deleted, gone, failed }: RewindResult): number {
   return restored + deleted + gone + failed;
 }
 
-/** Reports each page's number of changed files, and rejects at the end if any key was refused. */
-async function rewind(store: Store, prefix: string, time: Date, signal: AbortSignal, onFiles: (count: number, began: Date) => void) {
-  let reported = 0;
+interface RewindOptions {
+  signal: AbortSignal;
+  /** Called with each key that was changed. */
+  onKey(key: string): void;
+  /** Called after each page, with the cluster's time at the start. */
+  onBegan?(began: Date): void;
+}
+
+/** Rejects at the end if any key was refused. */
+async function rewind(store: Store, prefix: string, time: Date, { signal, onKey, onBegan }: RewindOptions) {
+  let refused = NOTHING;
   let refusal: unknown;
-  const { failed } = await store.versions.rewind(prefix, time, {
+  await store.versions.rewind(prefix, time, {
     signal,
     onChange(change) {
-      if (change.action === "fail") refusal ??= change.error;
+      if (change.action === "restore" || change.action === "delete") onKey(change.key);
+      if (change.action !== "fail") return;
+      refused = tallyOf([change.key], refused);
+      refusal ??= change.error;
     },
-    onProgress({ restored, deleted, began }) {
-      onFiles(restored + deleted - reported, began);
-      reported = restored + deleted;
-    },
+    onProgress: ({ began }) => onBegan?.(began),
   });
-  if (failed > 0) throw new Error(`${plural(failed, "file")} could not be changed. ${messageOf(refusal)}`);
+  if (totalOf(refused) > 0) throw new Error(`${formatTally(refused)} could not be changed. ${messageOf(refusal)}`);
 }

@@ -5,11 +5,12 @@ import type { Store, TrashEntry } from "holdfast";
 import { Folder, History, RefreshCw, Trash2, Undo2 } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { folderOf } from "../files/entry.js";
+import { formatTally, NOTHING, tallyOf, totalOf } from "../files/tally.js";
 import { useSession } from "../session/session.js";
 import { hrefOf, navigate } from "../shell/route.js";
 import { Button, Checkbox, IconButton } from "../ui/controls.js";
 import { ActionDialog, InfoDialog } from "../ui/dialog.js";
-import { formatBytes, formatDate, formatNumber, plural } from "../ui/format.js";
+import { formatBytes, formatDate, formatNumber } from "../ui/format.js";
 import { PageHeader, Table } from "../ui/layout.js";
 import { PrefixSearch } from "../ui/prefix-search.js";
 import { Empty, ErrorNotice, Loaded, Notice } from "../ui/states.js";
@@ -82,7 +83,7 @@ function Trash({ store, prefix }: Props) {
         </Button>
       </div>
       <ErrorNotice error={undelete.error} />
-      {undelete.isSuccess && <Notice tone="good">{plural(undelete.variables.length, "file")} undeleted.</Notice>}
+      {undelete.isSuccess && <Notice tone="good">{formatTally(tallyOf(undelete.variables))} undeleted.</Notice>}
       {entries.length > 0 && (
         <div className="row wrap filters trash-actions">
           <Checkbox
@@ -165,13 +166,13 @@ function TrashTable({ entries, selection, setSelection, children }: TableProps) 
 }
 
 function UndeleteAllDialog({ store, prefix, onChanged, onClose }: Props & { onChanged(): Promise<unknown>; onClose(): void }) {
-  const [count, setCount] = useState(0);
-  const onDone = () => setCount((before) => before + 1);
+  const [count, setCount] = useState(NOTHING);
+  const onDone = (key: string) => setCount((before) => tallyOf([key], before));
   return (
     <ActionDialog
       title={`Undelete everything in ${store.bucket}/${prefix}?`}
       confirm="Undelete all"
-      progress={count > 0 && `${plural(count, "file")} undeleted`}
+      progress={totalOf(count) > 0 && `${formatTally(count)} undeleted`}
       action={(signal) => undeleteKeys(store, store.trash.list(prefix, { signal }), { signal, onDone }).finally(onChanged)}
       onClose={onClose}
     >

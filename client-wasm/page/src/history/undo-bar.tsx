@@ -4,8 +4,8 @@ import { useMutation } from "@tanstack/react-query";
 import type { Store } from "holdfast";
 import { Undo2, X } from "lucide-react";
 import { useRef, useState } from "react";
+import { formatTally, NOTHING, tallyOf } from "../files/tally.js";
 import { Button, IconButton } from "../ui/controls.js";
-import { plural } from "../ui/format.js";
 import { ErrorNotice } from "../ui/states.js";
 import { useUnloadWarning } from "../ui/use-unload-warning.js";
 import { undeleteKeys } from "./bulk.js";
@@ -13,33 +13,33 @@ import { undeleteKeys } from "./bulk.js";
 export interface Undoable {
   /** What happened, as a sentence. */
   readonly message: string;
-  /** May be repeated after an error. Reports each number of files that it has put back. */
-  undo(signal: AbortSignal, onFiles: (count: number) => void): Promise<void>;
+  /** May be repeated after an error. Reports each key that it has put back. */
+  undo(signal: AbortSignal, onKey: (key: string) => void): Promise<void>;
 }
 
 /** Undeletes exactly these keys, so that files deleted earlier from the same folder stay in the trash. */
 export function undoableDelete(store: Store, keys: readonly string[]): Undoable {
   const left = new Set(keys);
   return {
-    message: `${plural(keys.length, "file")} moved to the trash.`,
-    undo: (signal, onFiles) =>
+    message: `${formatTally(tallyOf(keys))} moved to the trash.`,
+    undo: (signal, onKey) =>
       undeleteKeys(store, Array.from(left, (key) => ({ key })), {
         signal,
         onDone(key) {
           left.delete(key);
-          onFiles(1);
+          onKey(key);
         },
       }),
   };
 }
 
 export function UndoBar({ message, undo, onClose }: Undoable & { onClose(): void }) {
-  const [count, setCount] = useState(0);
+  const [count, setCount] = useState(NOTHING);
   const running = useRef<AbortController>(null);
   const run = useMutation({
     mutationFn: () => {
       running.current = new AbortController();
-      return undo(running.current.signal, (files) => setCount((before) => before + files));
+      return undo(running.current.signal, (key) => setCount((before) => tallyOf([key], before)));
     },
   });
   // An undo goes on when the user opens another folder. Only the bar's own button stops it.
@@ -48,7 +48,7 @@ export function UndoBar({ message, undo, onClose }: Undoable & { onClose(): void
     onClose();
   };
   useUnloadWarning(run.isPending);
-  const putBack = `${plural(count, "file")} put back`;
+  const putBack = `${formatTally(count)} put back`;
   const text = { idle: message, pending: `Undoing: ${putBack} so far.`, success: `Undone: ${putBack}.`, error: `${putBack}.` };
   return (
     <>
