@@ -15,13 +15,29 @@ const ASSETS = "_console";
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } };
 /** Smaller files fit one packet as they are. */
 const COMPRESSED_BYTES_MIN = 1_024;
+/** Files that pdf.js fetches when a document needs them, and their licenses. Other standard fonts are the browser's own. */
+const PDF_ASSETS = ["wasm/jbig2.wasm", "wasm/openjpeg.wasm", "standard_fonts/FoxitDingbats.pfb", "standard_fonts/FoxitSymbol.pfb"];
+const PDF_ASSET_LICENSES = [
+  "wasm/LICENSE_JBIG2",
+  "wasm/LICENSE_PDFJS_JBIG2",
+  "wasm/LICENSE_OPENJPEG",
+  "wasm/LICENSE_PDFJS_OPENJPEG",
+  "wasm/LICENSE_PDFJS_QCMS",
+  "standard_fonts/LICENSE_FOXIT",
+];
+/** The PDF preview is large and seldom loaded, so its files get only the coding that every browser accepts. */
+const GZIP_ONLY = new Set(["pdf.js", "pdf-worker.js", ...PDF_ASSETS.map((path) => basename(path))]);
 
 // Without splitting: a tab that stays open through an upgrade could no longer load the old version's chunks.
+// The entries `oidc` and `pdf` are the exceptions, which src/shell/on-demand.ts loads.
 const { metafile, outputFiles } = await build({
   absWorkingDir: here("."),
   entryPoints: [
     { in: "src/main.tsx", out: "console" },
     { in: "src/console.css", out: "console" },
+    { in: "src/session/oidc.ts", out: "oidc" },
+    { in: "src/pdf/renderer.ts", out: "pdf" },
+    { in: "pdfjs-dist/legacy/build/pdf.worker.mjs", out: "pdf-worker" },
     { in: "../js/dist/hash-worker.js", out: "hash-worker" },
   ],
   outdir: "dist",
@@ -30,7 +46,7 @@ const { metafile, outputFiles } = await build({
   minify: true,
   metafile: true,
   format: "esm",
-  target: "es2022",
+  target: ["es2022", "safari16"],
   alias: { holdfast: here("../js/dist/index.js"), "holdfast/admin": here("../js/dist/admin.js"), "holdfast/folders": here("../js/dist/folders.js") },
   legalComments: "none",
   banner: { js: "/*! Third-party licenses: ../licenses.txt */" },
@@ -42,6 +58,7 @@ const versioned = new Map(outputFiles.map(({ path, contents }) => [basename(path
 for (const name of readdirSync(here("../js/dist")).filter((each) => each.endsWith(".wasm")).sort()) {
   versioned.set(name, readFileSync(here(`../js/dist/${name}`)));
 }
+for (const path of PDF_ASSETS) versioned.set(basename(path), readFileSync(here(`node_modules/pdfjs-dist/${path}`)));
 const folder = `${ASSETS}/v-${hashOf(versioned)}`;
 
 rmSync(here("dist"), { recursive: true, force: true });
@@ -63,17 +80,19 @@ function emit(name, contents) {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, contents);
   if (contents.length < COMPRESSED_BYTES_MIN) return;
-  writeFileSync(`${path}.br`, brotliCompressSync(contents, BROTLI));
+  if (!GZIP_ONLY.has(basename(name))) writeFileSync(`${path}.br`, brotliCompressSync(contents, BROTLI));
   writeFileSync(`${path}.gz`, gzipSync(contents, { level: 9 }));
 }
 
 /** @param {string[]} inputs */
 function licenses(inputs) {
   const bundled = inputs.flatMap((path) => /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []);
-  const texts = [...new Set(bundled)].sort().map((name) => {
+  // pdf.js comes with polyfills from core-js, but without their license.
+  const texts = [...new Set([...bundled, "core-js"])].sort().map((name) => {
     const file = readdirSync(here(`node_modules/${name}`)).find((each) => /^licen[cs]e/i.test(each));
     if (file === undefined) throw new Error(`${name} has no license file`);
     return `${name}\n\n${readFileSync(here(`node_modules/${name}/${file}`), "utf8")}`;
   });
-  return [readFileSync(here("../js/NOTICE"), "utf8"), ...texts].join("\n---\n\n");
+  const ofAssets = PDF_ASSET_LICENSES.map((path) => `pdfjs-dist/${path}\n\n${readFileSync(here(`node_modules/pdfjs-dist/${path}`), "utf8")}`);
+  return [readFileSync(here("../js/NOTICE"), "utf8"), ...texts, ...ofAssets].join("\n---\n\n");
 }
