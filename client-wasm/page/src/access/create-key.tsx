@@ -3,7 +3,8 @@
 import type { CreatedKey, KeyScope, Role } from "holdfast/admin";
 import { Plus } from "lucide-react";
 import { useState } from "react";
-import { ENDPOINT, useSession } from "../session/session.js";
+import { ENDPOINT } from "../session/address.js";
+import { useSession } from "../session/session.js";
 import { Button, Checkbox, CopyField, Field, Select } from "../ui/controls.js";
 import { ActionDialog, Dialog } from "../ui/dialog.js";
 import { Notice } from "../ui/states.js";

@@ -1,7 +1,7 @@
 /** Turns the nodes' counters into rates and latency quantiles. Nodes keep no history, so it starts with the view. */
 
 import { type Admin, type FullStatus, histogramQuantile, type Sample } from "holdfast/admin";
-import { ENDPOINT } from "../session/session.js";
+import { ENDPOINT } from "../session/address.js";
 
 export const INTERVAL_MS = 2_000;
 /** A load balancer may skip a node for some rounds, during which its last rates count. */

@@ -1,47 +1,69 @@
 /** Shows its children once there is a session, and the sign-in form until then. */
 
 import { QueryClientProvider } from "@tanstack/react-query";
-import { type ReactNode, useCallback, useEffect, useState } from "react";
-import { Button, Field, Form } from "../ui/controls.js";
+import { type ReactNode, useCallback, useEffect, useRef, useState } from "react";
+import { Button } from "../ui/controls.js";
 import { codeOf } from "../ui/errors.js";
-import { ErrorNotice, Failure, Loading } from "../ui/states.js";
-import { openSession, type Session, SessionContext } from "./session.js";
-import { savedLocation, savedToken } from "./storage.js";
+import { Failure, Loading } from "../ui/states.js";
+import { ExpiredDialog } from "./expired-dialog.js";
+import { Person, type SignedIn } from "./person.js";
+import { leaveForProvider, returnFromProvider } from "./redirect.js";
+import { type Credential, openSession, type Session, SessionContext } from "./session.js";
+import { SignInForm } from "./sign-in-form.js";
+import type { SignInIssuer } from "./sign-in-issuers.js";
+import { savedAttempt, savedLocation, savedPerson, savedToken } from "./storage.js";
 
 type State =
   | { kind: "connecting" }
   | { kind: "unreachable" | "signed-out"; error?: unknown }
   | { kind: "signed-in"; session: Session };
 
-export function SessionGate({ children }: { children: ReactNode }) {
+interface Props {
+  /** Present if a provider has just redirected here. */
+  providerResponse: URLSearchParams | undefined;
+  children: ReactNode;
+}
+
+export function SessionGate({ providerResponse, children }: Props) {
   const [state, setState] = useState<State>({ kind: "connecting" });
+  // The provider's session outlasts the console's, and would sign the same person in again without a question.
+  const asksForAccount = useRef(false);
   const signOut = useCallback((error?: unknown) => {
-    savedToken.write(undefined);
-    savedLocation.write(undefined);
+    asksForAccount.current ||= error === undefined && savedPerson.read() !== undefined;
+    for (const saved of [savedToken, savedPerson, savedAttempt, savedLocation]) saved.write(undefined);
     setState({ kind: "signed-out", error });
   }, []);
   const signIn = useCallback(
-    async (token?: string) => {
-      const session = await openSession(token, signOut);
-      savedToken.write(token);
+    async (credential: Credential) => {
+      const session = await openSession(credential, signOut);
+      if (typeof credential === "string") savedToken.write(credential);
       setState({ kind: "signed-in", session });
     },
     [signOut],
   );
-  const connect = useCallback(() => {
-    const token = savedToken.read();
+  const connect = useCallback(async () => {
     setState({ kind: "connecting" });
-    signIn(token).catch((error: unknown) => {
-      if (codeOf(error) === "unauthenticated") signOut(token && error);
+    let credential: Credential;
+    try {
+      credential = await savedCredential();
+      await signIn(credential);
+    } catch (error) {
+      if (codeOf(error) === "unauthenticated") signOut(credential && error);
       else setState({ kind: "unreachable", error });
-    });
+    }
   }, [signIn, signOut]);
-  useEffect(connect, [connect]);
+  useEffect(() => {
+    const arrival = providerResponse ? returnFromProvider(providerResponse).then(savePerson) : Promise.resolve();
+    arrival.then(connect, signOut);
+  }, [providerResponse, connect, signOut]);
+  const onIssuer = (issuer: SignInIssuer) => leaveForProvider(issuer, { asksForAccount: asksForAccount.current }).catch(signOut);
 
   if (state.kind === "signed-in") {
+    const { session } = state;
     return (
-      <SessionContext value={state.session}>
-        <QueryClientProvider client={state.session.queries}>{children}</QueryClientProvider>
+      <SessionContext value={session}>
+        <QueryClientProvider client={session.queries}>{children}</QueryClientProvider>
+        {session.person && <ExpiredDialog person={session.person} />}
       </SessionContext>
     );
   }
@@ -49,42 +71,21 @@ export function SessionGate({ children }: { children: ReactNode }) {
     <main className="gate">
       {state.kind === "connecting" && <Loading label="Connecting…" />}
       {state.kind === "unreachable" && (
-        <Failure title="Cannot reach the cluster" error={state.error} onRetry={connect} />
+        <Failure title="Cannot reach the cluster" error={state.error} onRetry={connect}>
+          {/* A node that cannot fetch the provider's keys still accepts an access key. */}
+          {savedPerson.read() !== undefined && <Button onClick={() => signOut()}>Sign in another way</Button>}
+        </Failure>
       )}
-      {state.kind === "signed-out" && <SignIn error={state.error} onToken={(token) => signIn(token).catch(signOut)} />}
+      {state.kind === "signed-out" && <SignInForm error={state.error} onToken={(token) => signIn(token).catch(signOut)} onIssuer={onIssuer} />}
     </main>
   );
 }
 
-function SignIn({ error, onToken }: { error: unknown; onToken(token: string): Promise<void> }) {
-  const [token, setToken] = useState("");
-  const [busy, setBusy] = useState(false);
-  const submit = async () => {
-    setBusy(true);
-    await onToken(token.trim().replace(/^Bearer\s+/i, ""));
-    setBusy(false);
-  };
-  return (
-    <Form className="card stack" onSubmit={submit}>
-      <img src="_console/icon.svg" alt="" width={40} height={40} />
-      <h1>Sign in to Holdfast</h1>
-      <p className="muted">
-        Use an admin, monitor or data key, or a user's JWT. The first admin key is in <code>admin.key</code>, written by{" "}
-        <code>holdfast init</code>.
-      </p>
-      <Field
-        label="Access key or JWT"
-        type="password"
-        required
-        autoFocus
-        value={token}
-        onValue={setToken}
-        hint="Stored only in this tab's session."
-      />
-      <ErrorNotice error={error} />
-      <Button type="submit" tone="primary" busy={busy}>
-        Sign in
-      </Button>
-    </Form>
-  );
+function savePerson(signedIn: SignedIn): void {
+  savedPerson.write(JSON.stringify(signedIn));
+}
+
+async function savedCredential(): Promise<Credential> {
+  const person = savedPerson.read();
+  return person === undefined ? savedToken.read() : Person.open(JSON.parse(person));
 }

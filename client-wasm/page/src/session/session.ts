@@ -6,14 +6,18 @@ import { Admin, type Role } from "holdfast/admin";
 import { createContext, use } from "react";
 import { codeOf, isDenied, reworded } from "../ui/errors.js";
 import { UploadQueue } from "../uploads/upload-queue.js";
+import { ENDPOINT } from "./address.js";
+import type { Person } from "./person.js";
 
-/** The page's own folder, which a proxy may serve under a path. */
-export const ENDPOINT = new URL(".", location.href).href.replace(/\/$/, "");
+/** A key or JWT that was typed in, a person with single sign-on, or nothing for an open cluster. */
+export type Credential = string | Person | undefined;
 
 export interface Session {
   /** A backup key gets the views of a data key. */
   readonly role: Exclude<Role, "backup">;
   readonly hasToken: boolean;
+  /** Present after single sign-on. */
+  readonly person: Person | undefined;
   readonly accessWarning: string;
   readonly admin: Admin;
   readonly buckets: Buckets;
@@ -34,7 +38,9 @@ export function useSession(): Session {
 }
 
 /** Rejects with `unauthenticated` if the cluster refuses the token, or needs one. */
-export async function openSession(token: string | undefined, onEnd: (reason?: Error) => void): Promise<Session> {
+export async function openSession(credential: Credential, onEnd: (reason?: Error) => void): Promise<Session> {
+  const person = typeof credential === "object" ? credential : undefined;
+  const token = typeof credential === "object" ? credential.token : credential;
   const admin = new Admin({ endpoints: ENDPOINT, token });
   const uploads = new UploadQueue();
   const stores = new Map<string, Store>();
@@ -47,6 +53,7 @@ export async function openSession(token: string | undefined, onEnd: (reason?: Er
   const end = (reason?: Error): void => {
     if (hasEnded) return;
     hasEnded = true;
+    person?.signOut();
     uploads.clear();
     for (const each of stores.values()) void each.close();
     onEnd(reason);
@@ -65,9 +72,19 @@ export async function openSession(token: string | undefined, onEnd: (reason?: Er
   });
   // Bucket administration does not depend on the store's own bucket.
   const { buckets } = store("console");
+  const access = await probe(admin);
+  // Only now, because there is no dialog that could ask for a new sign-in until the session is open.
+  person?.subscribe(() => {
+    const isExpired = person.getSnapshot() !== undefined;
+    if (isExpired) return uploads.hold();
+    uploads.release();
+    // A Store's calls wait only 30 s for their token.
+    void queries.refetchQueries({ type: "active", predicate: ({ state }) => codeOf(state.error) === "timeout" });
+  });
   return {
-    ...(await probe(admin)),
+    ...access,
     hasToken: token !== undefined,
+    person,
     admin,
     buckets,
     queries,

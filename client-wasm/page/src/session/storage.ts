@@ -2,7 +2,7 @@
 
 function entry(area: "sessionStorage" | "localStorage", name: string) {
   // Clusters under different paths of one origin must not receive each other's tokens.
-  const key = `holdfast:${location.pathname}:${name}`;
+  const key = `holdfast:${new URL(".", location.href).pathname}:${name}`;
   return {
     read(): string | undefined {
       try {
@@ -23,6 +23,8 @@ function entry(area: "sessionStorage" | "localStorage", name: string) {
 }
 
 export const savedToken = entry("sessionStorage", "token");
+export const savedPerson = entry("sessionStorage", "person");
+export const savedAttempt = entry("sessionStorage", "attempt");
 export const savedLocation = entry("sessionStorage", "location");
 export const savedScrub = entry("sessionStorage", "scrub");
 export const savedLayout = entry("localStorage", "layout");

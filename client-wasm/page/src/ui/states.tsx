@@ -59,15 +59,18 @@ export function Failure({
   title = "Could not load",
   error,
   onRetry,
+  children,
 }: {
   title?: string;
   error: unknown;
   onRetry(): void;
+  children?: ReactNode;
 }) {
   return (
     <Empty icon={CircleAlert} title={title}>
       <p role="alert">{messageOf(error)}</p>
       <Button onClick={() => onRetry()}>Try again</Button>
+      {children}
     </Empty>
   );
 }

@@ -29,6 +29,7 @@ export class UploadQueue {
   #snapshot: readonly Transfer[] = [];
   #timer: number | undefined;
   #nextId = 0;
+  #isHeld = false;
 
   readonly getSnapshot = () => this.#snapshot;
 
@@ -72,6 +73,16 @@ export class UploadQueue {
     this.#advance();
   }
 
+  /** While the user has to sign in again, no transfer starts, and one that gives up waiting for its token is queued again. */
+  hold(): void {
+    this.#isHeld = true;
+  }
+
+  release(): void {
+    this.#isHeld = false;
+    this.#advance();
+  }
+
   #enter(transfer: Transfer, state: Transfer["state"]): void {
     transfer.state = state;
     this.#queued[state === "queued" ? "add" : "delete"](transfer);
@@ -80,7 +91,7 @@ export class UploadQueue {
 
   #advance(): void {
     for (const transfer of this.#queued) {
-      if (this.#running.size >= RUNNING_MAX) break;
+      if (this.#isHeld || this.#running.size >= RUNNING_MAX) break;
       void this.#run(transfer);
     }
     this.#timer ??= setTimeout(() => {
@@ -106,9 +117,17 @@ export class UploadQueue {
       const isTaken = codeOf(error) === "condition-failed";
       transfer.error = isTaken ? reworded("You do not have permission to replace this file.", error) : error;
       transfer.loaded = 0;
-      this.#enter(transfer, isTaken && !transfer.replaces ? "exists" : "failed");
+      this.#enter(transfer, this.#stateAfter(transfer, error));
     }
     transfer.put = undefined;
     this.#advance();
+  }
+
+  #stateAfter(transfer: Transfer, error: unknown): Transfer["state"] {
+    if (codeOf(error) === "condition-failed" && !transfer.replaces) return "exists";
+    const lackedToken = this.#isHeld && codeOf(error) === "timeout" && this.#transfers.has(transfer);
+    if (!lackedToken) return "failed";
+    // The next put of a large file continues with the chunks that have arrived.
+    return transfer.state === "paused" ? "paused" : "queued";
   }
 }
