@@ -1,34 +1,47 @@
 /** The form that adds an issuer or changes one. */
 
-import type { Issuer } from "holdfast/admin";
+import type { ListedIssuer } from "holdfast/admin";
 import { useState } from "react";
 import { useSession } from "../session/session.js";
-import { Field, Select } from "../ui/controls.js";
+import { Field, Select, TextArea } from "../ui/controls.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { Notice } from "../ui/states.js";
 import { KEY_SOURCES, type KeySource, keySourceOf } from "./key-source.js";
+import { SignInFields } from "./sign-in-fields.js";
 
-export function IssuerDialog({ issuer, onClose }: { issuer: Issuer | undefined; onClose(): void }) {
+export function IssuerDialog({ issuer, onClose }: { issuer: ListedIssuer | undefined; onClose(): void }) {
   const { admin, queries } = useSession();
   const [source, setSource] = useState(issuer ? keySourceOf(issuer) : "discovery");
   const [form, setForm] = useState({
-    ...(issuer ?? { name: "default", url: "", audience: "", jwksUrl: "", publicKey: "" }),
+    ...(issuer ?? { name: "default", url: "", audience: "", jwksUrl: "", publicKey: "", console: false, consoleScopes: "" }),
     secret: "",
     algorithms: issuer?.algorithms.join(", ") ?? "",
+    moreAudiences: issuer?.moreAudiences.join("\n") ?? "",
+    admin: issuer?.admin.join("\n") ?? "",
+    monitor: issuer?.monitor.join("\n") ?? "",
   });
-  const bind = (name: "name" | "url" | "audience" | "algorithms" | Exclude<KeySource, "discovery">) => ({
+  const bind = (name: "name" | "url" | "audience" | "moreAudiences" | "algorithms" | Exclude<KeySource, "discovery">) => ({
     value: form[name],
     onValue: (value: string) => setForm({ ...form, [name]: value }),
   });
   const save = async (signal: AbortSignal) => {
     const name = form.name.trim() || "default";
-    // Setting an issuer replaces the one of that name.
-    if (issuer === undefined && (await admin.listIssuers({ signal })).some((each) => each.name === name))
-      throw new Error("An issuer with this name already exists.");
+    // Setting an issuer replaces all settings of the one with that name.
+    const stored = (await admin.listIssuers({ signal })).find((each) => each.name === name);
+    if (issuer === undefined && stored !== undefined) throw new Error("An issuer with this name already exists.");
+    if (JSON.stringify(stored) !== JSON.stringify(issuer)) {
+      await queries.invalidateQueries({ queryKey: ["issuers"] });
+      throw new Error("This issuer was changed elsewhere, so nothing was saved. Close this dialog, and open it again.");
+    }
     const request = {
       name,
       url: form.url.trim(),
       audience: form.audience.trim(),
+      moreAudiences: linesOf(form.moreAudiences, issuer?.moreAudiences),
+      console: form.console,
+      consoleScopes: form.consoleScopes.trim(),
+      admin: linesOf(form.admin, issuer?.admin),
+      monitor: linesOf(form.monitor, issuer?.monitor),
       algorithms: form.algorithms.split(/[\s,]+/).filter(Boolean),
       ...(source !== "discovery" && { [source]: source === "jwksUrl" ? form.jwksUrl.trim() : form[source] }),
     };
@@ -40,6 +53,7 @@ export function IssuerDialog({ issuer, onClose }: { issuer: Issuer | undefined; 
       {!issuer && <Field label="Name" required hint="Rules that name no issuer mean “default”." {...bind("name")} />}
       <Field label="URL" required hint="Exactly the tokens' iss, including any final slash." {...bind("url")} />
       <Field label="Audience" required hint="One of the tokens' aud." {...bind("audience")} />
+      <TextArea label="More audiences" hint="Optional, one a line, for further apps with the same users." {...bind("moreAudiences")} />
       <Select
         label="Keys"
         value={source}
@@ -76,7 +90,14 @@ export function IssuerDialog({ issuer, onClose }: { issuer: Issuer | undefined; 
         hint="Optional, separated by commas."
         {...bind("algorithms")}
       />
+      <SignInFields form={form} onChange={(change) => setForm({ ...form, ...change })} />
       {issuer && <Notice tone="warn">A change can end its users' tokens and the URLs that they have signed.</Notice>}
     </ActionDialog>
   );
+}
+
+/** A list that was not edited stays exactly as it is stored, even if an entry ends in a space. */
+function linesOf(text: string, stored: readonly string[] = []): readonly string[] {
+  if (text === stored.join("\n")) return stored;
+  return text.split("\n").map((line) => line.trim()).filter(Boolean);
 }

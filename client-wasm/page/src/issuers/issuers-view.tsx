@@ -1,12 +1,12 @@
 import { useQuery } from "@tanstack/react-query";
-import type { Issuer } from "holdfast/admin";
+import type { ListedIssuer } from "holdfast/admin";
 import { Pencil, Plus, Trash2, Users } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { useSession } from "../session/session.js";
 import { Button, IconButton } from "../ui/controls.js";
 import { ActionDialog } from "../ui/dialog.js";
 import { PageHeader, Table } from "../ui/layout.js";
-import { Empty, Loaded } from "../ui/states.js";
+import { Badge, Empty, Loaded } from "../ui/states.js";
 import { IssuerDialog } from "./issuer-dialog.js";
 import { KEY_SOURCES, keySourceOf } from "./key-source.js";
 
@@ -15,8 +15,8 @@ export function IssuersView() {
   const query = useQuery({ queryKey: ["issuers"], queryFn: ({ signal }) => admin.listIssuers({ signal }) });
   const [dialog, setDialog] = useState<ReactNode>();
   const onClose = () => setDialog(undefined);
-  const onEdit = (issuer?: Issuer) => setDialog(<IssuerDialog issuer={issuer} onClose={onClose} />);
-  const onDelete = ({ name }: Issuer) =>
+  const onEdit = (issuer?: ListedIssuer) => setDialog(<IssuerDialog issuer={issuer} onClose={onClose} />);
+  const onDelete = ({ name }: ListedIssuer) =>
     setDialog(
       <ActionDialog
         title={`Delete ${name}?`}
@@ -55,9 +55,9 @@ export function IssuersView() {
 }
 
 interface TableProps {
-  issuers: Issuer[];
-  onEdit(issuer: Issuer): void;
-  onDelete(issuer: Issuer): void;
+  issuers: ListedIssuer[];
+  onEdit(issuer: ListedIssuer): void;
+  onDelete(issuer: ListedIssuer): void;
 }
 
 function IssuerTable({ issuers, onEdit, onDelete }: TableProps) {
@@ -73,7 +73,7 @@ function IssuerTable({ issuers, onEdit, onDelete }: TableProps) {
             <small>{url}</small>
           </>
         ),
-        audience: ({ audience }) => audience,
+        audiences: ({ audience, moreAudiences }) => [audience, ...moreAudiences].join(", "),
         keys: (issuer) => (
           <>
             {KEY_SOURCES[keySourceOf(issuer)]}
@@ -81,6 +81,13 @@ function IssuerTable({ issuers, onEdit, onDelete }: TableProps) {
           </>
         ),
         algorithms: ({ algorithms }) => algorithms.join(", ") || "Default",
+        console: ({ console, consoleScopes }) => (
+          <>
+            {console ? <Badge tone="good">Sign-in</Badge> : "No"}
+            <small>{consoleScopes}</small>
+          </>
+        ),
+        roles: (issuer) => <Roles issuer={issuer} />,
         actions: (issuer) => (
           <span className="row end">
             <IconButton icon={Pencil} label={`Change ${issuer.name}`} onClick={() => onEdit(issuer)} />
@@ -89,5 +96,15 @@ function IssuerTable({ issuers, onEdit, onDelete }: TableProps) {
         ),
       }}
     />
+  );
+}
+
+function Roles({ issuer: { admin, monitor } }: { issuer: ListedIssuer }) {
+  if (admin.length === 0 && monitor.length === 0) return "None";
+  return (
+    <>
+      {admin.length > 0 && <div>Admin: {admin.join(" or ")}</div>}
+      {monitor.length > 0 && <div>Monitor: {monitor.join(" or ")}</div>}
+    </>
   );
 }

@@ -76,6 +76,31 @@ export function Field({ label, hint, onValue, ...rest }: FieldProps) {
   );
 }
 
+interface TextAreaProps extends ComponentProps<"textarea"> {
+  label: string;
+  hint: string;
+  onValue(value: string): void;
+}
+
+export function TextArea({ label, hint, onValue, ...rest }: TextAreaProps) {
+  const id = useId();
+  return (
+    <div className="field">
+      <label htmlFor={id}>{label}</label>
+      <textarea
+        id={id}
+        aria-describedby={`${id}-hint`}
+        rows={2}
+        autoCapitalize="off"
+        spellCheck={false}
+        onChange={(event) => onValue(event.target.value)}
+        {...rest}
+      />
+      <small id={`${id}-hint`}>{hint}</small>
+    </div>
+  );
+}
+
 interface SelectProps<T extends string> {
   label: string;
   value: T;
