@@ -31,6 +31,13 @@ export function kindOf(entry: Entry): "folder" | "image" | "video" | "audio" | "
   return major ?? (/[/+-](json|ndjson|xml|javascript|yaml|toml|sh|sql)\s*(;|$)/.test(type) ? "text" : "other");
 }
 
+export function isPdf({ key, contentType, contentEncoding }: ObjectInfo): boolean {
+  if (contentEncoding) return false;
+  // Many S3 clients give every object this type.
+  if (contentType.endsWith("/octet-stream")) return /\.pdf$/i.test(key);
+  return /^application\/(x-)?pdf\b/i.test(contentType);
+}
+
 /** Whether to ask a node to resize it. The node judges by content, so it may still refuse. */
 export function isResizable({ key, size, contentType, contentEncoding }: ObjectInfo): boolean {
   if (size === 0 || size > PICTURE_BYTES_MAX || contentEncoding) return false;

@@ -6,9 +6,10 @@
 import { useQuery } from "@tanstack/react-query";
 import type { ObjectInfo, Store } from "holdfast";
 import { useState } from "react";
+import { PdfPreview } from "../pdf/pdf-preview.js";
 import { formatBytes } from "../ui/format.js";
 import { Loaded } from "../ui/states.js";
-import { isResizable, kindOf, nameOf } from "./entry.js";
+import { isPdf, isResizable, kindOf, nameOf } from "./entry.js";
 
 const TEXT_BYTES_MAX = 64 << 10;
 /** Seeking in a long video makes new requests. */
@@ -25,12 +26,13 @@ interface Props {
 export function Preview({ store, info }: Props) {
   const kind = kindOf(info);
   if (info.size === 0) return <small>This file is empty.</small>;
+  if (isPdf(info)) return <PdfPreview store={store} info={info} />;
   if (kind === "other" || (kind === "text" && info.contentEncoding))
     return <small>No preview for this file type.</small>;
   return kind === "text" ? <TextPreview store={store} info={info} /> : <MediaPreview store={store} info={info} />;
 }
 
-export function TextPreview({ store, info: { key, version, size }, versionId }: Props & { versionId?: string }) {
+export function TextPreview({ store, info: { key, version, size }, versionId, label = "Preview" }: Props & { versionId?: string; label?: string }) {
   const range = { start: 0, end: Math.min(size, TEXT_BYTES_MAX) };
   const query = useQuery({
     queryKey: ["text", store.bucket, key, version, versionId],
@@ -44,7 +46,7 @@ export function TextPreview({ store, info: { key, version, size }, versionId }: 
     <Loaded query={query}>
       {(text) => (
         <>
-          <textarea className="mono" aria-label="Preview" readOnly rows={12} value={text} />
+          <textarea className="mono" aria-label={label} readOnly rows={12} value={text} />
           {size > range.end && <small>Showing the first {formatBytes(range.end)}.</small>}
         </>
       )}

@@ -5,8 +5,9 @@
 
 import { useQuery } from "@tanstack/react-query";
 import type { ObjectVersion, Store } from "holdfast";
-import { kindOf, nameOf } from "../files/entry.js";
+import { isPdf, kindOf, nameOf } from "../files/entry.js";
 import { Preview, TextPreview } from "../files/preview.js";
+import { PdfPreview } from "../pdf/pdf-preview.js";
 import { Loaded } from "../ui/states.js";
 
 const PICTURE_BYTES_MAX = 16 << 20;
@@ -22,6 +23,7 @@ interface Props {
 export function VersionPreview({ store, version }: Props) {
   const kind = version.contentEncoding ? "other" : kindOf(version);
   if (version.current || version.size === 0) return <Preview store={store} info={version} />;
+  if (isPdf(version)) return <PdfPreview key={version.versionId} store={store} info={version} versionId={version.versionId} />;
   if (kind === "text") return <TextPreview store={store} info={version} versionId={version.versionId} />;
   return kind === "image" && version.size <= PICTURE_BYTES_MAX ? <Picture store={store} version={version} /> : NO_PREVIEW;
 }
