@@ -13,12 +13,21 @@ export interface Settings {
   readonly trash?: string | null;
   readonly lock?: object | null;
   readonly expire?: readonly object[] | null;
+  readonly website?: Website | null;
   readonly allow?: readonly {
     readonly prefix: string;
     readonly verbs: readonly string[];
     readonly anonymous?: boolean;
     readonly quota?: number | string | null;
   }[];
+}
+
+export interface Website {
+  readonly domains: readonly string[];
+  readonly index?: string | null;
+  readonly fallback?: string | null;
+  readonly not_found?: string | null;
+  readonly "not-found"?: string | null;
 }
 
 export function isJson(config: string): boolean {

@@ -2,7 +2,7 @@
 
 import { useSyncExternalStore } from "react";
 
-export type View = "files" | "trash" | "links" | "grants" | "keys" | "issuers" | "rules" | "quotas" | "uploads" | "webhooks" | "cluster";
+export type View = "files" | "trash" | "links" | "grants" | "websites" | "keys" | "issuers" | "rules" | "quotas" | "uploads" | "webhooks" | "cluster";
 
 export function hrefOf(view: View, bucket = "", prefix = ""): string {
   const query = prefix && `?prefix=${encodeURIComponent(prefix).replaceAll("%2F", "/")}`;

@@ -4,6 +4,7 @@ import {
   CloudUpload,
   Folder,
   Gauge,
+  Globe,
   KeyRound,
   Link,
   LogIn,
@@ -35,6 +36,7 @@ import { Notice } from "../ui/states.js";
 import { UnfinishedView } from "../uploads/unfinished-view.js";
 import { UploadPanel } from "../uploads/upload-panel.js";
 import { WebhooksView } from "../webhooks/webhooks-view.js";
+import { WebsitesView } from "../websites/websites-view.js";
 import { hrefOf, useRoute } from "./route.js";
 import { toggleTheme } from "./theme.js";
 
@@ -42,6 +44,7 @@ const ICONS = {
   files: Folder,
   links: Link,
   grants: UserCheck,
+  websites: Globe,
   keys: KeyRound,
   issuers: Users,
   rules: ShieldCheck,
@@ -51,14 +54,14 @@ const ICONS = {
   cluster: Server,
 };
 const VIEWS = {
-  admin: ["files", "links", "grants", "keys", "issuers", "rules", "quotas", "uploads", "webhooks", "cluster"],
+  admin: ["files", "links", "grants", "websites", "keys", "issuers", "rules", "quotas", "uploads", "webhooks", "cluster"],
   monitor: ["cluster"],
   data: ["files", "links", "grants"],
 } as const;
 const ROLES = { admin: "Administrator", monitor: "Monitor", data: "Data access" };
 
 export function Shell() {
-  const { role, hasToken, accessWarning, signOut } = useSession();
+  const { role, hasToken, person, accessWarning, signOut } = useSession();
   const { view: wanted, bucket, prefix, hook } = useRoute();
   const view = VIEWS[role].find((each) => each === wanted) ?? VIEWS[role][0];
   // The trash belongs to Files, and has no entry in the navigation.
@@ -88,6 +91,7 @@ export function Shell() {
         </nav>
         <div className="account row">
           <div className="grow">
+            {person && <strong>{person.name}</strong>}
             <div>{hasToken ? ROLES[role] : "No authentication"}</div>
             <a className="muted" href="_console/licenses.txt" target="_blank" rel="noopener">
               Licenses
@@ -108,6 +112,7 @@ export function Shell() {
         {shown === "trash" && <TrashView key={`${bucket}/${prefix}`} bucket={bucket} prefix={prefix} />}
         {view === "links" && <LinksView />}
         {view === "grants" && <GrantsView />}
+        {view === "websites" && <WebsitesView />}
         {view === "keys" && <KeysView />}
         {view === "issuers" && <IssuersView />}
         {view === "rules" && <RulesView />}
