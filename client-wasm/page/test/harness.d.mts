@@ -19,6 +19,7 @@ export class StorageNode {
   spawn(binary: string): Program;
 }
 
+export const REMOTE: string;
 export const binary: string;
 export const full: boolean;
 export function freePort(): Promise<number>;

@@ -40,7 +40,8 @@ export function initSecrets() {
 
 /** @param {TestContext} t @param {string[]} flags */
 export async function startNode(t, flags = [], zone = "node") {
-  const node = await StorageNode.create(Scope.of(t), zone, ["--no-fsync", "--log=info", ...flags]);
+  const log = flags.some((flag) => flag.startsWith("--log=")) ? [] : ["--log=info"];
+  const node = await StorageNode.create(Scope.of(t), zone, ["--no-fsync", ...log, ...flags]);
   const moreDisks = flags.filter((flag) => flag.startsWith("--data-dir=")).length;
   if (moreDisks > 0) node.flags[0] = `--peer-listen=127.0.0.1:${await adjacentPorts(1 + moreDisks)}`;
   const program = node.spawn(binary);
@@ -71,8 +72,9 @@ export async function consoleUrl(t, node, base = "/") {
     const { url = "", method, headers } = request;
     if (!url.startsWith(base)) return void response.writeHead(404).end();
     const path = url.slice(base.length - 1);
-    const file = new URL(`../dist${path === "/" ? "/index.html" : path}`, import.meta.url);
-    if (USES_DIST && /^\/(_console(\/\w[\w.-]*)+)?$/.test(path) && existsSync(file)) {
+    const [name = ""] = path.split("?");
+    const file = new URL(`../dist${name === "/" ? "/index.html" : name}`, import.meta.url);
+    if (USES_DIST && /^\/(_console(\/\w[\w.-]*)+)?$/.test(name) && existsSync(file)) {
       const type = TYPES.get(extname(file.pathname)) ?? "text/plain";
       return void response
         .writeHead(200, { "content-type": type, "content-security-policy": policy })
