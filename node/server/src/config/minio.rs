@@ -279,6 +279,9 @@ impl Variables {
 
     /// A line on those that are left. Apps keep their own `MINIO_BUCKET` and the like in the same file, so an unknown one is no error.
     fn finish(self) -> Result<Option<String>, ConfigError> {
+        if let Some(refusal) = super::minio_openid::refusal(&self.0) {
+            return Err(wrong(refusal));
+        }
         for (name, value) in &self.0 {
             if let Some((.., remedy)) = UNSUPPORTED.iter().find(|(start, idle, _)| {
                 format!("{name}=").starts_with(start) && !unquoted(value).eq_ignore_ascii_case(idle)
@@ -402,6 +405,6 @@ fn with_host(address: &str) -> String {
     if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() }
 }
 
-fn unquoted(text: &str) -> &str {
+pub(super) fn unquoted(text: &str) -> &str {
     ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(text)
 }

@@ -7,6 +7,7 @@ mod images;
 mod input;
 mod machine;
 mod minio;
+mod minio_openid;
 mod repair;
 mod root;
 mod seconds;
