@@ -147,6 +147,8 @@ pub enum Reason {
     UnknownToken,
     /// The caller may read the picture, but not in this size.
     PictureSize,
+    /// The caller may write the key, but not with this content type.
+    ContentType,
 }
 
 /// A quota, and how much of it is used.

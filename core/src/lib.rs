@@ -38,6 +38,7 @@ pub mod pem;
 pub mod placement;
 pub mod record;
 pub mod register;
+pub mod resumable;
 pub mod retirements;
 pub mod site;
 pub mod sometimes;

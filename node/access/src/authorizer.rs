@@ -591,5 +591,6 @@ pub fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> Error {
         }
         (Denial::NoGrant, _) => (Code::Forbidden, format!("this access key may not {verb} {name}")),
     };
-    Error::owned(code, message)
+    let error = Error::owned(code, message);
+    if denial == Denial::Type { error.because(Reason::ContentType) } else { error }
 }

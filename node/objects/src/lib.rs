@@ -28,7 +28,10 @@ pub use buckets::{Buckets, Exposure};
 pub use copier::CopyObject;
 pub use images::{ImageSettings, ImageStats, Picture, Variant};
 pub use initial_buckets::InitialBucket;
-pub use multipart::{Completion, Multipart, MultipartUpload, NewPart, OpenUpload, PARTS_MAX, Parts};
+pub use multipart::{
+    Completion, Multipart, MultipartUpload, NewPart, NextPart, OpenUpload, PARTS_MAX, Parts, Resumable,
+    ResumableUpload, Terms,
+};
 pub use node_access::admission::limiter::Admission;
 pub use node_access::admission::{Budget, Budgets, Charge, Transit};
 pub use node_access::authenticator::{TOKEN_BYTES_MAX, is_url_token};

@@ -30,6 +30,8 @@ pub(super) const UPLOADS: &str = SystemTable::UPLOADS.prefix;
 pub(super) const PARTS: &str = SystemTable::PARTS.prefix;
 /// The attribute of an unfinished upload's record that shows its key to a listing.
 const OPEN_KEY: &str = "s3:key";
+/// The attribute of an unfinished resumable upload's record that hides it from S3's listing.
+const RESUMABLE: &str = "s3:resumable";
 /// Parts that are deleted at a time.
 const DELETES: usize = 16;
 
@@ -72,6 +74,30 @@ pub(super) struct Stored {
     /// Its parts are in its object's partition. From feature level 4.
     #[serde(default)]
     pub(super) colocated: bool,
+    /// `None`: the upload is S3's. From feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) terms: Option<Terms>,
+}
+
+/// What the sender of a resumable upload has fixed at its creation.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Terms {
+    /// The object's size in bytes.
+    pub length: u64,
+    /// Whether the upload may replace an object. Otherwise it only creates one.
+    pub may_replace: bool,
+    /// The sender's own description of the upload, which the front end echoes.
+    pub description: String,
+}
+
+/// Which of a bucket's unfinished uploads a listing has.
+#[derive(Default)]
+pub(super) struct UploadFilter<'a> {
+    /// Their ids begin with this.
+    pub(super) tag: &'a str,
+    /// The user who began them. `None`: anybody.
+    pub(super) owner: Option<String>,
+    pub(super) omits_resumable: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -156,6 +182,7 @@ impl Ledger {
         name: &ObjectName,
         id: UploadId,
         head: Head,
+        terms: Option<Terms>,
     ) -> Result<UploadId, Error> {
         let stored = Stored {
             bucket: name.bucket.to_string(),
@@ -164,6 +191,7 @@ impl Ledger {
             round: 0,
             state: State::Open,
             colocated: self.backend.feature_level() >= FeatureLevel::PINS,
+            terms,
         };
         self.store(&Slot::new(&name.bucket, id), Condition::IfAbsent, &stored).await?;
         Ok(id)
@@ -287,18 +315,19 @@ impl Ledger {
     }
 
     pub(super) fn open_uploads(&self, bucket: &BucketName) -> BoxStream<'_, Result<OpenUpload, Error>> {
-        self.open_uploads_of(bucket, "", None)
+        self.open_uploads_of(bucket, UploadFilter::default())
     }
 
-    /// Only those whose ids begin with `tag`, and that `owner` began, if there is one.
     pub(super) fn open_uploads_of(
         &self,
         bucket: &BucketName,
-        tag: &str,
-        owner: Option<String>,
+        UploadFilter { tag, owner, omits_resumable }: UploadFilter<'_>,
     ) -> BoxStream<'_, Result<OpenUpload, Error>> {
         self.objects(format!("{UPLOADS}{bucket}:{tag}"), move |key, mut record| {
             if owner.is_some() && Attribute::OWNER.of(&record.headers) != owner.as_deref() {
+                return None;
+            }
+            if omits_resumable && record.headers.contains_key(RESUMABLE) {
                 return None;
             }
             let id: UploadId = key.as_str().rsplit(':').next()?.parse().ok()?;
@@ -364,6 +393,7 @@ impl Ledger {
         let mut head = Head::default();
         if !matches!(stored.state, State::Completed { .. }) {
             head.headers.insert(OPEN_KEY.to_owned(), stored.key.clone());
+            head.headers.extend(stored.terms.as_ref().map(|_| (RESUMABLE.to_owned(), "true".to_owned())));
             Attribute::OWNER.set(&mut head.headers, Attribute::OWNER.of(&stored.head.headers));
         }
         let body = serde_json::to_vec(stored).expect("it is text and numbers");

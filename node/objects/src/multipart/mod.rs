@@ -7,11 +7,12 @@ mod completer;
 mod id;
 mod ledger;
 mod part_reader;
+mod resumable;
 mod sweeper;
 mod unfinished;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::{TryStreamExt as _, future};
@@ -38,14 +39,13 @@ use crate::permits::{Permits, WritePermit};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
 use completer::Completer;
-use ledger::{Ledger, Slot, no_such_upload};
+use ledger::{Ledger, Slot, UploadFilter, no_such_upload};
 
+pub use holdfast_core::resumable::PARTS_MAX;
 pub(crate) use id::parts_under;
-pub use ledger::{MultipartUpload, OpenUpload};
+pub use ledger::{MultipartUpload, OpenUpload, Terms};
+pub use resumable::{NextPart, Resumable, ResumableUpload};
 pub(crate) use unfinished::UnfinishedUploads;
-
-/// The highest part number, as in S3.
-pub const PARTS_MAX: u32 = 10_000;
 
 /// The uploads of which a node remembers the longest part.
 const RECENT_UPLOADS_MAX: usize = 4096;
@@ -61,6 +61,15 @@ pub struct NewPart<'a> {
     pub size: Option<u64>,
     /// Its bytes.
     pub body: NewBody<'a>,
+}
+
+/// Where and how a part is stored.
+struct PartPlace {
+    number: u32,
+    /// Its likely place in the object, for which it is hashed as it arrives.
+    span: Option<Span>,
+    /// What must hold of an earlier part with its number.
+    condition: Condition,
 }
 
 /// What an upload is to become.
@@ -82,6 +91,8 @@ pub struct Multipart {
     open_uploads: Arc<OpenUploads>,
     /// The lowest-numbered part that this node has seen of each upload.
     lowest_parts: Cache<UploadId, SeenPart>,
+    /// How long the sweeper keeps an upload without a new part. Empty: no sweeper runs.
+    expiry: OnceLock<Duration>,
 }
 
 impl Multipart {
@@ -98,7 +109,13 @@ impl Multipart {
             streams,
             open_uploads,
             lowest_parts: node_backend::cache::new_cache(RECENT_UPLOADS_MAX),
+            expiry: OnceLock::new(),
         }
+    }
+
+    /// The calls on resumable uploads, which S3's calls do not reach.
+    pub fn resumable(&self) -> Resumable<'_> {
+        Resumable::new(self)
     }
 
     /// Starts an upload of an object with this head.
@@ -106,13 +123,26 @@ impl Multipart {
         &self,
         context: &RequestContext,
         name: &ObjectName,
-        mut head: Head,
+        head: Head,
     ) -> Result<UploadId, Error> {
         self.check(context, name).await?;
-        let quota_prefix = self
+        let permit = self
             .check_write(context, name, &head, (Condition::Always, 0), Some(Step::Announce.into()))
-            .await?
-            .quota_prefix;
+            .await?;
+        self.record(context, name, head, permit, None).await
+    }
+
+    /// Stores the record of a new upload, which `permit` has allowed.
+    async fn record(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        mut head: Head,
+        permit: WritePermit,
+        terms: Option<Terms>,
+    ) -> Result<UploadId, Error> {
+        let quota_prefix = permit.quota_prefix;
+        drop(permit);
         let (backend, key) = (&self.ledger.backend, name.key.as_str());
         let charged_to = self
             .user(context)
@@ -120,7 +150,7 @@ impl Multipart {
         let id = id::new(backend.clock(name).stamp_unix_ms, backend.fresh_upload_id(), charged_to);
         self.on_use(context, name, id).await?;
         self.authorizer.record_owner(&context.principal, &mut head.headers);
-        self.ledger.create(name, id, head).await
+        self.ledger.create(name, id, head, terms).await
     }
 
     /// An upload that takes parts.
@@ -172,12 +202,29 @@ impl Multipart {
         if !(1..=PARTS_MAX).contains(&number) {
             return Err(invalid("a part number is from 1 to 10000"));
         }
+        let has_chunks = matches!(body, NewBody::Chunks(_));
+        let span = size.filter(|_| has_chunks).and_then(|size| self.likely_span(upload, number, size));
+        let place = PartPlace { number, span, condition: Condition::Always };
+        self.store_part(context, upload, place, body, trailer).await
+    }
+
+    /// Errors with `NotFound` if the upload has ended by the time that the part is durable.
+    async fn store_part(
+        &self,
+        context: &RequestContext,
+        upload: &MultipartUpload,
+        PartPlace { number, span, condition }: PartPlace,
+        body: NewBody<'_>,
+        trailer: &(dyn Fn() -> Trailer + Sync),
+    ) -> Result<Record, Error> {
         self.on_use(context, &upload.name, upload.slot.id()).await?;
         let part = &upload.part(number);
         let admit = |size, growth: Growth<'static>| async move {
             // A stored part takes the place of its chunks.
             if growth.step == Step::Commit {
-                return Ok(WritePermit::internal());
+                let mut permit = WritePermit::internal();
+                permit.condition = condition;
+                return Ok(permit);
             }
             let growth = Some(Growth { part: Some(part), ..growth });
             self.check_write(
@@ -189,7 +236,7 @@ impl Multipart {
             )
             .await
         };
-        let put = StreamedPut::new(part.clone(), Condition::Always, Head::default());
+        let put = StreamedPut::new(part.clone(), condition, Head::default());
         let record = match body {
             NewBody::Whole(body) => {
                 let permit = admit(body.len() as u64, Step::Body.into()).await?;
@@ -197,7 +244,6 @@ impl Multipart {
                 permit.during(async move { backend.put(put, &WritePolicy::default(), soon()).await }).await?
             }
             NewBody::Chunks(chunks) => {
-                let span = size.and_then(|size| self.likely_span(upload, number, size));
                 let mut hasher = span.map(|span| Box::new(PartHasher::new(span)));
                 let chunks = chunks.inspect_ok(|bytes| hasher.iter_mut().for_each(|it| it.update(bytes)));
                 let record = self.streams.put(put, chunks, trailer, admit).await?;
@@ -286,10 +332,14 @@ impl Multipart {
         name: &ObjectName,
         id: UploadId,
     ) -> Result<(), Error> {
-        let upload = self.open(context, name, id).await?;
+        self.end(context, self.open(context, name, id).await?).await
+    }
+
+    /// Aborts an upload that the caller may use. Errors with `NotFound` if it was completed.
+    async fn end(&self, context: &RequestContext, upload: MultipartUpload) -> Result<(), Error> {
         let slot = upload.slot.clone();
         self.ledger.abort(upload).await?;
-        self.on_ended(context, id).await;
+        self.on_ended(context, slot.id()).await;
         sometimes!("an aborted upload still has its parts");
         drop(self.ledger.delete_parts(&slot).await);
         Ok(())
@@ -304,9 +354,10 @@ impl Multipart {
         visit: &mut (dyn FnMut(OpenUpload) + Send),
     ) -> Result<(), Error> {
         self.check_key(context, bucket, prefix, &[Verb::List]).await?;
+        let owner = self.user(context).map(str::to_owned);
         let uploads = self
             .ledger
-            .open_uploads_of(bucket, "", self.user(context).map(str::to_owned))
+            .open_uploads_of(bucket, UploadFilter { owner, omits_resumable: true, ..Default::default() })
             .try_filter(|upload| future::ready(upload.key.starts_with(prefix)));
         uploads.map_ok(visit).try_collect().await
     }
@@ -322,6 +373,7 @@ impl Multipart {
 
     /// The worker that removes uploads without a new part for `expiry`, and whatever a crash has left.
     pub fn sweeper(&self, expiry: Duration) -> impl Future<Output = ()> + use<> {
+        self.expiry.get_or_init(|| expiry);
         sweeper::run(self.ledger.clone(), expiry)
     }
 
@@ -343,8 +395,19 @@ impl Multipart {
         context.principal.owner().filter(|_| matches!(self.authorizer.caller(context), Caller::User { .. }))
     }
 
-    /// A user reaches only the uploads that it began.
+    /// An upload of S3's, which the caller may use.
     async fn load(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+        id: UploadId,
+    ) -> Result<MultipartUpload, Error> {
+        let upload = self.load_own(context, name, id).await?;
+        if upload.stored.terms.is_none() { Ok(upload) } else { Err(no_such_upload()) }
+    }
+
+    /// A user reaches only the uploads that it began.
+    async fn load_own(
         &self,
         context: &RequestContext,
         name: &ObjectName,

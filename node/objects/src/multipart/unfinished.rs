@@ -14,7 +14,7 @@ use node_backend::request::{check_not_reserved, invalid};
 use node_replication::{UPLOADS_LISTED_MAX, largest_uploads};
 use tokio::time::Instant;
 
-use super::ledger::{Ledger, OpenUpload, Slot};
+use super::ledger::{Ledger, OpenUpload, Slot, UploadFilter};
 
 /// Multipart uploads whose parts are listed at a time.
 const LISTINGS: usize = 16;
@@ -88,10 +88,9 @@ impl UnfinishedUploads {
         bucket: &BucketName,
         prefix: &str,
     ) -> Result<Vec<v1::UnfinishedUpload>, Error> {
-        let uploads = self
-            .ledger
-            .open_uploads_of(bucket, &format!("{:x}", super::id::tag(prefix)), None)
-            .take(LISTINGS);
+        let tag = &format!("{:x}", super::id::tag(prefix));
+        let uploads =
+            self.ledger.open_uploads_of(bucket, UploadFilter { tag, ..Default::default() }).take(LISTINGS);
         uploads
             .map_ok(|upload| self.measure(bucket, upload))
             .try_buffered(LISTINGS)
