@@ -9,6 +9,8 @@ pub enum Route {
     OtherGrpc,
     /// `/o/…`, and the `/_s/…` of folder links.
     Plain,
+    /// `/_tus` and its uploads.
+    Tus,
     /// `/healthz`.
     Health,
     /// `/readyz`.
@@ -103,6 +105,7 @@ pub fn route(path: &str) -> Route {
         }
         "/metrics" => Route::Metrics,
         "/o" => Route::Plain,
+        _ if path == "/_tus" || path.starts_with("/_tus/") => Route::Tus,
         _ if path.starts_with("/o/") || path.starts_with("/_s/") => Route::Plain,
         _ if path.starts_with("/holdfast.v1.") || path.starts_with("/grpc.") => Route::OtherGrpc,
         _ => Route::Page,

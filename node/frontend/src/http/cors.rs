@@ -37,10 +37,11 @@ pub(super) fn cors_layer() -> CorsLayer {
             Method::HEAD,
             Method::POST,
             Method::PUT,
+            Method::PATCH,
             Method::DELETE,
         ]))
         .allow_headers(AllowHeaders::mirror_request())
-        .expose_headers(ExposeHeaders::list(exposed))
+        .expose_headers(ExposeHeaders::list(super::tus::EXPOSED.into_iter().chain(exposed)))
         .max_age(PREFLIGHT_MAX_AGE)
         .vary([ORIGIN])
 }

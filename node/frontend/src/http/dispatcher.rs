@@ -24,6 +24,7 @@ use tonic::body::Body;
 use super::grpc_services::GrpcServices;
 use super::needs::needs;
 use super::plain::counted;
+use super::tus::{self, Tus};
 use super::{StoreCheck, error_page, plain, probes};
 
 /// A batch counts as this many requests in flight, for the 16 MiB that it may hold.
@@ -39,6 +40,8 @@ pub(super) struct Dispatcher {
     /// Probes, metrics and the console's files.
     pub(super) other_http: MethodMetrics,
     pub(super) http: MethodMetrics,
+    pub(super) tus: Tus,
+    pub(super) tus_method: MethodMetrics,
     pub(super) store_check: StoreCheck,
 }
 
@@ -64,6 +67,7 @@ impl Dispatcher {
                         grpc::refuse(dialect, refusal),
                         self.grpc.method(route, parts.uri.path(), &self.metrics),
                     ),
+                    (Route::Tus, _) => (tus::refusal(refusal), &self.tus_method),
                     _ => (error_page::reply(refusal, is_navigation), &self.http),
                 }
             }
@@ -81,6 +85,7 @@ impl Dispatcher {
                 let response = plain::answer(&self.api, &self.metrics, request, &charge, is_navigation).await;
                 (response.unwrap_or_else(|error| error_page::reply(&error, is_navigation)), &self.http)
             }
+            Route::Tus => (Box::pin(self.tus.answer(request, &charge)).await, &self.tus_method),
             Route::Site => {
                 let (parts, body) = request.into_parts();
                 if !body.is_end_stream() {

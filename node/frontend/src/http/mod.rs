@@ -18,6 +18,7 @@ mod port;
 mod probes;
 mod request_log;
 mod streams;
+mod tus;
 mod write;
 
 pub use node_http::accept::CONNECTIONS_MAX;

@@ -33,6 +33,7 @@ use super::cors::cors_layer;
 use super::dispatcher::Dispatcher;
 use super::grpc_services::GrpcServices;
 use super::request_log::{RequestLog, RequestLogOptions};
+use super::tus::{self, Tus};
 use crate::hook_metrics::HookCollector;
 use crate::image_metrics::ImageCollector;
 
@@ -100,6 +101,8 @@ impl ClientPort {
             ),
             dispatcher: Dispatcher {
                 grpc: GrpcServices::new(&api, &admin, &ambient, &metrics, extra),
+                tus: Tus { api: api.clone(), metrics: metrics.clone(), is_https: s3.is_https },
+                tus_method: metrics.method("tus"),
                 http: metrics.method("http"),
                 other_http: metrics.method("other-http"),
                 api,
@@ -212,6 +215,9 @@ impl<O> ClientPort<O> {
             && !request.headers().contains_key(ORIGIN);
         if plain {
             return self.sorter.clone().call(request);
+        }
+        if request.method() == Method::OPTIONS && route(request.uri().path()) == Route::Tus {
+            tus::pass_cors(&mut request);
         }
         let mut cors = self.cors.clone();
         Box::pin(async move {
