@@ -1,14 +1,29 @@
-/** An app outside this repository needs none of this: it installs the package, and Vite's defaults work. */
+/** An app outside this repository needs only `pdfData` of this: it installs the package, and Vite's defaults work. */
 
+import { readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 
-import { defineConfig } from "vite";
+import { defineConfig, type Plugin } from "vite";
 
 const ROOT = import.meta.dirname;
 const PACKAGE = resolve(ROOT, "../js/dist");
 
+/** Copies the files that PDF.js fetches by name into the build's folder `pdfjs`. */
+const pdfData: Plugin = {
+  name: "pdf-data",
+  generateBundle() {
+    const library = join(ROOT, "node_modules/pdfjs-dist");
+    for (const folder of ["cmaps", "iccs", "standard_fonts", "wasm"]) {
+      for (const name of readdirSync(join(library, folder))) {
+        this.emitFile({ type: "asset", fileName: `pdfjs/${folder}/${name}`, source: readFileSync(join(library, folder, name)) });
+      }
+    }
+  },
+};
+
 export default defineConfig({
   root: ROOT,
+  plugins: [pdfData],
   logLevel: "warn",
   resolve: {
     alias: [
