@@ -1,0 +1,47 @@
+/** Applies one change to many paths. A failure stops none of the others, and each is reported. */
+
+import type { Outcome } from "../notices.js";
+import { nameOf } from "../paths.js";
+import { countText, errorText } from "../text.js";
+
+/** Leaves the page two of a browser's six HTTP/1.1 connections. */
+const CHANGES_AT_ONCE = 4;
+
+export interface BatchResult {
+  readonly done: readonly string[];
+  readonly failures: readonly { readonly path: string; readonly error: unknown }[];
+}
+
+export async function forEachPath(paths: readonly string[], change: (path: string) => Promise<unknown>): Promise<BatchResult> {
+  const done: string[] = [];
+  const failures: { path: string; error: unknown }[] = [];
+  const queue = paths.values();
+
+  async function work(): Promise<void> {
+    for (const path of queue) {
+      try {
+        await change(path);
+        done.push(path);
+      } catch (error) {
+        failures.push({ path, error });
+      }
+    }
+  }
+
+  await Promise.all(Array.from({ length: CHANGES_AT_ONCE }, work));
+  return { done, failures };
+}
+
+/** For a batch that is one step of a larger change. */
+export function throwIfFailed({ failures: [first] }: BatchResult): void {
+  if (first !== undefined) throw first.error;
+}
+
+/** Tells what succeeded, and names the first failure with its cause. `verb` completes "Could not …". */
+export function outcomeOf({ done, failures }: BatchResult, { success, verb }: { success: string; verb: string }): Outcome {
+  const [first] = failures;
+  if (first === undefined) return { text: success };
+  const others = failures.length > 1 ? ` and ${countText(failures.length - 1, "other item")}` : "";
+  const failure = `Could not ${verb} “${nameOf(first.path)}”${others}: ${errorText(first.error)}`;
+  return { text: done.length > 0 ? `${success} ${failure}` : failure, hasFailed: true };
+}
