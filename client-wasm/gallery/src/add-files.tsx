@@ -1,64 +1,95 @@
-/** The ways to add to a folder: a file picker, drops anywhere on the page, Uppy, and a new subfolder. */
+/** The ways to add to a folder: pickers for files and folders, drops anywhere on the page, Uppy, and a new subfolder. */
 
-import type { ObjectInfo, Store } from "holdfast";
-import { describe } from "holdfast/preview";
+import type { Store } from "holdfast";
 import { useUploads } from "holdfast/react";
-import { FolderPlus, ListPlus, Upload } from "lucide-react";
-import { lazy, Suspense, useCallback, useEffect, useRef, useState } from "react";
+import { FolderPlus, FolderUp, ListPlus, Upload } from "lucide-react";
+import { type ChangeEvent, lazy, Suspense, useCallback, useEffect, useRef, useState } from "react";
 
 import { IconButton, NameDialog } from "./controls.js";
+import { droppedTree, type FileTree, pickedTree } from "./file-tree.js";
+import { usePerform } from "./notices.js";
+import { uploadTree } from "./upload-tree.js";
 
 const UppyDialog = lazy(() => import("./uppy-dialog.js"));
 
-/** The keys of running uploads, which no listing has yet. */
-const claimed = new Set<string>();
+interface Props {
+  readonly store: Store;
+  readonly folder: string;
+  /** The folder's name as the page shows it. */
+  readonly name: string;
+  /** The files and folders that it holds. */
+  readonly existing: ReadonlySet<string>;
+}
 
-export function AddFiles({ store, folder, files }: { store: Store; folder: string; files: readonly ObjectInfo[] }) {
+export function AddFiles({ store, folder, name, existing }: Props) {
   const { upload } = useUploads(store);
-  const picker = useRef<HTMLInputElement>(null);
+  const perform = usePerform();
+  const filePicker = useRef<HTMLInputElement>(null);
+  const folderPicker = useRef<HTMLInputElement>(null);
   const [dialog, setDialog] = useState<"folder" | "uppy">();
   const close = useCallback(() => setDialog(undefined), []);
+  const isDragging = useDrops((transfer) => add(() => droppedTree(transfer)));
 
-  async function add(file: File): Promise<void> {
-    // Phones give many photos the same name, so the second becomes "image (2).jpg".
-    let key = folder + file.name;
-    for (let count = 2; claimed.has(key) || files.some((other) => other.key === key); count++) {
-      key = folder + file.name.replace(/(\.\w+)?$/, ` (${count})$1`);
-    }
-    claimed.add(key);
-    // The list of uploads shows a failure.
-    await upload(key, file, { ifNoneMatch: "*", metadata: await describe(file) }).catch(() => undefined);
-    claimed.delete(key);
+  function add(read: () => FileTree | Promise<FileTree>): void {
+    perform({ text: "Preparing the upload…", run: async () => uploadTree(await read(), { store, folder, existing, upload }) });
   }
 
-  useEffect(() => {
-    const listening = new AbortController();
-    addEventListener("dragover", (event) => event.preventDefault(), { signal: listening.signal });
-    addEventListener("drop", (event) => {
-      event.preventDefault();
-      for (const file of event.dataTransfer?.files ?? []) void add(file);
-    }, { signal: listening.signal });
-    return () => listening.abort();
-  });
+  function onPicked({ target }: ChangeEvent<HTMLInputElement>): void {
+    const files = [...target.files ?? []];
+    target.value = "";
+    add(() => pickedTree(files));
+  }
 
   return (
     <>
       <IconButton icon={FolderPlus} label="New folder" onClick={() => setDialog("folder")} />
-      <IconButton icon={ListPlus} label="Review and add with Uppy" onClick={() => setDialog("uppy")} />
-      <button type="button" className="primary" onClick={() => picker.current?.click()}><Upload size={18} /> Upload</button>
-      <input
-        id="pick"
-        ref={picker}
-        type="file"
-        multiple
-        hidden
-        onChange={({ target }) => {
-          for (const file of target.files ?? []) void add(file);
-          target.value = "";
-        }}
-      />
-      {dialog === "folder" && <NameDialog title="New folder" onClose={close} onSave={(name) => store.put(`${folder}${name}/`, "", { ifNoneMatch: "*" })} />}
+      <IconButton icon={FolderUp} label="Upload folder" onClick={() => folderPicker.current?.click()} />
+      <IconButton icon={ListPlus} label="Review and add with Uppy" className="icon review" onClick={() => setDialog("uppy")} />
+      <button type="button" className="primary upload" onClick={() => filePicker.current?.click()}><Upload size={18} /> Upload</button>
+      <input id="pick" ref={filePicker} type="file" multiple hidden onChange={onPicked} />
+      {/* React's types lack the attribute. */}
+      <input id="pick-folder" ref={folderPicker} type="file" hidden {...{ webkitdirectory: "" }} onChange={onPicked} />
+      {isDragging && dialog === undefined && <div className="drop-hint"><span><Upload /> Drop to upload to “{name}”</span></div>}
+      {dialog === "folder" && <NewFolderDialog store={store} parent={folder} onClose={close} />}
       {dialog === "uppy" && <Suspense><UppyDialog store={store} folder={folder} onClose={close} /></Suspense>}
     </>
   );
+}
+
+export function NewFolderDialog({ store, parent, onCreated, onClose }: { store: Store; parent: string; onCreated?(folder: string): void; onClose(): void }) {
+  async function create(name: string): Promise<void> {
+    const { key } = await store.put(`${parent}${name}/`, "", { ifNoneMatch: "*" });
+    onCreated?.(key);
+  }
+  return <NameDialog title="New folder" onClose={onClose} onSave={create} />;
+}
+
+/** Takes the files that are dropped on the page, and tells whether any are being dragged over it. */
+function useDrops(onDrop: (transfer: DataTransfer) => void): boolean {
+  // Each element that the pointer crosses fires an enter and a leave.
+  const [depth, setDepth] = useState(0);
+  useEffect(() => {
+    const listening = new AbortController();
+
+    function on(type: "dragenter" | "dragover" | "dragleave" | "drop", listener?: (transfer: DataTransfer) => void): void {
+      addEventListener(type, (event) => {
+        if (!event.dataTransfer?.types.includes("Files")) return;
+        // Otherwise the browser leaves the page, to show the file.
+        event.preventDefault();
+        listener?.(event.dataTransfer);
+      }, { signal: listening.signal });
+    }
+
+    on("dragover");
+    on("dragenter", () => setDepth((entered) => entered + 1));
+    on("dragleave", () => setDepth((entered) => Math.max(0, entered - 1)));
+    on("drop", (transfer) => {
+      setDepth(0);
+      onDrop(transfer);
+    });
+    // Uppy keeps the end of a drag to itself. During a drag the browser sends no pointer events.
+    addEventListener("pointermove", () => setDepth(0), { signal: listening.signal });
+    return () => listening.abort();
+  });
+  return depth > 0;
 }

@@ -1,6 +1,6 @@
 /** Small parts that know nothing about storage. */
 
-import { Check, Copy, type LucideIcon, X } from "lucide-react";
+import { Check, Copy, Lock, type LucideIcon, X } from "lucide-react";
 import { type ComponentProps, type ReactNode, useState } from "react";
 
 import { errorText } from "./text.js";
@@ -32,9 +32,9 @@ export function closeModal({ currentTarget }: { currentTarget: Element }): void 
   currentTarget.closest("dialog")?.close();
 }
 
-export function Sheet({ title, children, onClose }: { title: string; children: ReactNode; onClose(): void }) {
+export function Sheet({ title, className = "", children, onClose }: { title: string; className?: string; children: ReactNode; onClose(): void }) {
   return (
-    <Modal className="sheet" aria-label={title} onClose={onClose} onKeyDown={(event) => event.stopPropagation()}>
+    <Modal className={`sheet ${className}`} aria-label={title} onClose={onClose} onKeyDown={(event) => event.stopPropagation()}>
       <h2>{title}</h2>
       {children}
       <IconButton icon={X} label="Close" onClick={closeModal} />
@@ -53,7 +53,7 @@ export function NameDialog({ title, initial = "", children, onSave, onClose }: {
     onClose();
   };
   return (
-    <Sheet title={title} onClose={onClose}>
+    <Sheet title={title} className="narrow" onClose={onClose}>
       {children}
       <form className="row" onSubmit={submit(save)}>
         <input className="grow" aria-label="Name" value={name} onChange={({ target }) => setName(target.value)} />
@@ -79,10 +79,20 @@ export function CopyField({ label, value, children }: { label: string; value: st
   );
 }
 
-export function Empty({ title, children }: { title: string; children?: ReactNode }) {
-  return <section id="empty" className="panel"><h2>{title}</h2>{children && <p>{children}</p>}</section>;
+export function Empty({ icon: Icon, title, children }: { icon: LucideIcon; title: string; children?: ReactNode }) {
+  return (
+    <section id="empty" className="empty">
+      <Icon size={88} strokeWidth={1.25} />
+      <h2>{title}</h2>
+      {children && <p>{children}</p>}
+    </section>
+  );
 }
 
 export function NoAccess() {
-  return <Empty title="You have no access">It was renamed or deleted, or is not shared with you any more.</Empty>;
+  return <Empty icon={Lock} title="You have no access">It was renamed or deleted, or is not shared with you any more.</Empty>;
+}
+
+export function Spinner() {
+  return <span className="spinner" role="img" aria-label="Loading" />;
 }

@@ -2,13 +2,15 @@
 
 import type { Grant, GrantRole, ObjectInfo, Recipient } from "holdfast";
 import { useGrants } from "holdfast/react";
-import { useState } from "react";
+import { MailWarning } from "lucide-react";
+import { useCallback, useState } from "react";
 
 import { CopyField, Problem } from "./controls.js";
-import { covers, isFolder, type Library } from "./library.js";
+import type { Library } from "./library.js";
+import { covers, isFolder, nameOf } from "./paths.js";
 import { hrefOf } from "./route.js";
-import { dateText, nameOf, ROLES } from "./text.js";
-import { useAction } from "./use-async.js";
+import { dateText, ROLES } from "./text.js";
+import { useAction, useFetched } from "./use-async.js";
 
 const KINDS = {
   "E-mail": { example: "bob@example.com", recipient: (email: string) => ({ email }) },
@@ -25,9 +27,17 @@ export function People({ library: { store, root }, item }: { library: Library; i
   const [who, setWho] = useState("");
   const [role, setRole] = useState<GrantRole>("viewer");
   const action = useAction();
-  const kind = KINDS[kindName];
+  // The recipient's token comes from the same provider, so it would lack what the sharer's lacks.
+  const me = useFetched(useCallback((signal: AbortSignal) => store.whoami({ signal }), [store]));
+  const emailProblem = kindName === "E-mail" ? me.value?.emailProblem : undefined;
+  const kind = emailProblem ? undefined : KINDS[kindName];
   // Grants add up, so a second grant could not make an editor a viewer.
   const shareWith = async (to: Recipient) => {
+    // The form can be sent before the node has told of a problem.
+    if ("email" in to && me.value === undefined && (await store.whoami()).emailProblem) {
+      me.refresh();
+      return;
+    }
     const existing = (await store.grants.list(path)).filter((grant) => isOn(grant, item) && isFor(grant, to));
     if (existing.length === 0) await create(item, { to, role });
     for (const { id } of existing) await changeRole(id, role);
@@ -36,6 +46,14 @@ export function People({ library: { store, root }, item }: { library: Library; i
 
   return (
     <div className="people">
+      {emailProblem && (
+        <p className="notice" role="note">
+          <MailWarning size={20} />
+          <span>
+            Sharing by e-mail would not reach anybody who signs in as you do: {emailProblem}. Send an invitation link instead.
+          </span>
+        </p>
+      )}
       <form onSubmit={action.submit(add)}>
         <select aria-label="Share by" value={kindName} onChange={({ target }) => setKindName(target.value as keyof typeof KINDS)}>
           {Object.keys(KINDS).map((name) => <option key={name}>{name}</option>)}
@@ -47,7 +65,7 @@ export function People({ library: { store, root }, item }: { library: Library; i
         <select aria-label="Role" disabled={!isFolder(path)} value={role} onChange={({ target }) => setRole(target.value as GrantRole)}>
           {Object.entries(ROLES).map(([value, text]) => <option key={value} value={value}>{text}</option>)}
         </select>
-        <button type="submit" className="primary" disabled={action.isBusy}>Add</button>
+        <button type="submit" className="primary" disabled={action.isBusy}>{emailProblem ? "Create invitation" : "Add"}</button>
       </form>
       <Problem error={action.error ?? error} />
       <ul>

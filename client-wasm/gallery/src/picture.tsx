@@ -6,11 +6,12 @@
 import type { ObjectInfo } from "holdfast";
 import { previewOf } from "holdfast/preview";
 import { type UsePictureOptions, usePicture } from "holdfast/react";
-import { FileText, ImageOff } from "lucide-react";
+import { ImageOff } from "lucide-react";
 import { type ComponentProps, memo, useEffect, useMemo, useState } from "react";
 
+import { extensionOf, KindIcon, kindOf } from "./kinds.js";
 import type { Library } from "./library.js";
-import { nameOf } from "./text.js";
+import { nameOf } from "./paths.js";
 
 interface Props {
   readonly library: Library;
@@ -18,27 +19,28 @@ interface Props {
 }
 
 export const Thumbnail = memo(function Thumbnail(props: Props) {
-  return <Picture {...props} options={{ width: 400, height: 400, widths: [200, 400, 600] }} alt="" sizes="(max-width: 50rem) 33vw, 200px" loading="lazy" />;
+  if (kindOf(props.file) !== "picture") {
+    return <span className="picture file-icon" data-extension={extensionOf(props.file.key)} aria-hidden><KindIcon file={props.file} /></span>;
+  }
+  return <Picture {...props} options={{ width: 400, height: 400, widths: [200, 400, 600] }} alt="" sizes="(max-width: 50rem) 50vw, 200px" loading="lazy" />;
 });
 
 export function LargePicture(props: Props) {
   const options = { width: 1200, widths: [800, 1200, 1600, 2048] };
-  return <Picture {...props} options={options} alt={nameOf(props.file.key)} sizes="(max-width: 50rem) 100vw, calc(100vw - 22rem)" />;
+  return <Picture {...props} options={options} alt={nameOf(props.file.key)} sizes="100vw" />;
 }
 
 function Picture({ library: { store, root }, file, options, alt, ...rest }: Props & { options: UsePictureOptions } & ComponentProps<"img">) {
-  const isPicture = file.contentType.startsWith("image/");
-  const { src, srcSet, error } = usePicture(store, isPicture ? file : null, { prefix: root, ...options });
+  const { src, srcSet, error } = usePicture(store, file, { prefix: root, ...options });
   // It comes with the listing, so it shows before any picture is requested.
   const { placeholder } = useMemo(() => previewOf(file), [file]);
   const [state, setState] = useState<"loading" | "loaded" | "failed">("loading");
   // An <img> does not retry, so one that failed offline is created again.
   useEffect(() => (state === "failed" ? store.connection.subscribe(() => setState("loading")) : undefined), [store, state]);
-  const Icon = isPicture ? ImageOff : FileText;
   return (
     <span className="picture" style={placeholder && state !== "loaded" ? { backgroundImage: `url(${placeholder})` } : {}}>
-      {!isPicture || state === "failed" || (error && !src)
-        ? <Icon size={40} strokeWidth={1.25} role="img" aria-hidden={false} aria-label="No preview" />
+      {state === "failed" || (error && !src)
+        ? <ImageOff size={40} strokeWidth={1.25} role="img" aria-hidden={false} aria-label="No preview" />
         : src && <img {...rest} alt={alt} srcSet={srcSet} src={src} draggable={false} onLoad={() => setState("loaded")} onError={() => setState("failed")} />}
     </span>
   );

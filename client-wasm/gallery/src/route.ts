@@ -3,7 +3,7 @@
 import { useSyncExternalStore } from "react";
 
 export interface Route {
-  readonly view?: "recent" | "shared";
+  readonly view?: "recent" | "shared" | "trash";
   readonly folder?: string;
   /** The id of the grant that opens the folder. */
   readonly grant?: string;

@@ -5,8 +5,9 @@ import { useShareLinks } from "holdfast/react";
 import { useState } from "react";
 
 import { CopyField, Problem } from "./controls.js";
-import { covers, type Library } from "./library.js";
-import { dateText, nameOf } from "./text.js";
+import type { Library } from "./library.js";
+import { covers, nameOf } from "./paths.js";
+import { dateText } from "./text.js";
 import { useAction } from "./use-async.js";
 
 export function ShareLinks({ library: { store, root }, item }: { library: Library; item?: ObjectInfo | string }) {

@@ -1,16 +1,19 @@
 /** The recipient's side of grants: the list, one shared file or folder, and invitations. */
 
-import { ForbiddenError, type Store } from "holdfast";
+import { ForbiddenError, type Grant, type Store } from "holdfast";
 import { useReceivedGrants } from "holdfast/react";
-import { FileText, Folder } from "lucide-react";
+import { File, Folder, MailWarning, Users } from "lucide-react";
 import { useCallback, useEffect } from "react";
 
 import { Empty, NoAccess, Problem } from "./controls.js";
 import { FolderView } from "./folder.js";
-import { Grid } from "./grid.js";
-import { isFolder, type Library } from "./library.js";
+import type { Library } from "./library.js";
+import { Items } from "./listing/items.js";
+import { byName } from "./listing/order.js";
+import { isFolder, nameOf } from "./paths.js";
+import { useAsk } from "./questions.js";
 import { hrefOf } from "./route.js";
-import { grantText, nameOf } from "./text.js";
+import { grantText } from "./text.js";
 import { useAction, useFetched } from "./use-async.js";
 
 /** Nodes announce changes to files, but not to grants. */
@@ -19,29 +22,45 @@ const POLL_MS = 5_000;
 export function SharedWithMe({ own: { store, root } }: { own: Library }) {
   const { grants: received, leave, loading, error } = usePolledGrants(store);
   // Users also receive what they share with their own groups.
-  const grants = received.filter(({ path }) => !path.startsWith(root));
+  const grants = received.filter(({ path }) => !path.startsWith(root)).sort((a, b) => byName(a.path, b.path));
   const me = useFetched(useCallback((signal: AbortSignal) => store.whoami({ signal }), [store])).value;
   const action = useAction();
+  const ask = useAsk();
+
+  async function onLeave({ id, path }: Grant): Promise<void> {
+    const question = { title: `Give up your access to “${nameOf(path)}”?`, text: "Only its owner can share it with you again.", action: "Leave" };
+    if (await ask(question)) action.run(() => leave(id));
+  }
+
   return (
     <>
       <h2 className="title">Shared with me</h2>
+      {me?.emailProblem && (
+        <p className="notice" role="note">
+          <MailWarning size={20} />
+          <span>
+            Files that are shared with your e-mail address do not reach you, because your sign-in does not prove
+            the address: {me.emailProblem}. Ask the sender for an invitation link.
+          </span>
+        </p>
+      )}
       <Problem error={action.error ?? error} />
-      <ul id="received">
+      <ul id="received" className="rows">
         {grants.map((grant) => (
-          <li key={grant.id} className="tile row">
-            {isFolder(grant.path) ? <Folder /> : <FileText />}
+          <li key={grant.id} className="row">
+            {isFolder(grant.path) ? <Folder className="folder" /> : <File strokeWidth={1.5} />}
             <a className="grow" href={hrefOf({ grant: grant.id })}>
               <div className="name">{nameOf(grant.path)}</div>
               <small>{grantText(grant)}</small>
             </a>
             {grant.to && "claim" in grant.to
-              ? <small>{grant.to.value}</small>
-              : <button type="button" onClick={() => confirm(`Give up your access to ${nameOf(grant.path)}?`) && action.run(() => leave(grant.id))}>Leave</button>}
+              ? <small className="badge name">{grant.to.value}</small>
+              : <button type="button" onClick={() => onLeave(grant)}>Leave</button>}
           </li>
         ))}
       </ul>
       {grants.length === 0 && !loading && !error && (
-        <Empty title="Nothing is shared with you">{me && `Others can share with you as ${me.email ?? me.user}.`}</Empty>
+        <Empty icon={Users} title="Nothing is shared with you">{me && `Others can share with you as ${me.email ?? `the user ${me.user}`}.`}</Empty>
       )}
     </>
   );
@@ -76,7 +95,7 @@ function SharedFile({ library }: { library: Library }) {
   const { store, root } = library;
   const { value: file, error } = useFetched(useCallback((signal: AbortSignal) => store.head(root, { signal }), [store, root]));
   if (file === undefined) return <Problem error={error} />;
-  return <><h2 className="title">{nameOf(root)}</h2><Grid library={library} folders={[]} files={file ? [file] : []}><NoAccess /></Grid></>;
+  return <><h2 className="title">{nameOf(root)}</h2><Items library={library} folders={[]} files={file ? [file] : []}><NoAccess /></Items></>;
 }
 
 function usePolledGrants(store: Store) {

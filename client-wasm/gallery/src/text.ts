@@ -2,10 +2,18 @@
 
 import { ConditionFailedError, type Grant, QuotaExceededError, TooLargeError, UnauthenticatedError } from "holdfast";
 
+import { nameOf } from "./paths.js";
+
 export const ROLES = { viewer: "Viewer", editor: "Editor" };
 
-export function nameOf(path: string): string {
-  return /([^/]*)\/?$/.exec(path)?.[1] ?? "";
+/** "1 file" or "3 files". */
+export function countText(count: number, noun: string): string {
+  return `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+/** The name of a single path, or else the number of paths. */
+export function itemsText(paths: readonly string[]): string {
+  return paths.length === 1 ? `“${nameOf(paths[0] ?? "")}”` : countText(paths.length, "item");
 }
 
 export function grantText({ role, creator, creatorEmail }: Grant): string {
@@ -21,10 +29,14 @@ export function dateText(date: Date): string {
   return date.toLocaleString("en", { dateStyle: "medium", timeStyle: "short" });
 }
 
+export function dayText(date: Date): string {
+  return date.toLocaleDateString("en", { dateStyle: "medium" });
+}
+
 export function errorText(error: unknown): string {
   if (error instanceof UnauthenticatedError) return `Please sign out and sign in again: ${error.message}`;
   if (error instanceof ConditionFailedError) return "This name is taken.";
   if (error instanceof TooLargeError) return "This file is too large.";
-  if (error instanceof QuotaExceededError) return `There is not enough space: ${error.message}`;
+  if (error instanceof QuotaExceededError) return `There is not enough space (${error.message}). The trash and earlier versions count too.`;
   return error instanceof Error ? error.message : String(error);
 }

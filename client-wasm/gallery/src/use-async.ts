@@ -1,6 +1,6 @@
 /** Promises as state. */
 
-import { type SyntheticEvent, useCallback, useEffect, useState } from "react";
+import { type RefObject, type SyntheticEvent, useCallback, useEffect, useRef, useState } from "react";
 
 /** Runs a user's action, and keeps its error. `submit` makes a form's handler of it. */
 export function useAction() {
@@ -36,4 +36,16 @@ export function useFetched<T>(load: (signal: AbortSignal) => Promise<T>, delayMs
     };
   }, [load, delayMs, refreshes]);
   return { ...state, refresh: () => setRefreshes((count) => count + 1) };
+}
+
+/** Whether the component is still on the page, for work that may outlive it. */
+export function useIsMounted(): RefObject<boolean> {
+  const isMounted = useRef(false);
+  useEffect(() => {
+    isMounted.current = true;
+    return () => {
+      isMounted.current = false;
+    };
+  }, []);
+  return isMounted;
 }

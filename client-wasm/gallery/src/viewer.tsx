@@ -8,8 +8,10 @@ import { type KeyboardEvent, useEffect } from "react";
 import { Actions } from "./actions.js";
 import { closeModal, IconButton, Modal } from "./controls.js";
 import type { Library } from "./library.js";
-import { LargePicture } from "./picture.js";
-import { dateText, nameOf, sizeText } from "./text.js";
+import { Notices } from "./notices.js";
+import { nameOf } from "./paths.js";
+import { Preview } from "./preview/preview.js";
+import { dateText, sizeText } from "./text.js";
 
 interface Props {
   readonly library: Library;
@@ -31,23 +33,28 @@ export function Viewer({ library, files, viewed, onView, onChanged }: Props) {
 
   const { width, height } = previewOf(file);
   const step = (by: number) => onView(files.at((at + by) % files.length)?.key);
-  const onKeyDown = ({ key }: KeyboardEvent) => {
+  const onKeyDown = ({ key, target }: KeyboardEvent) => {
+    // A player seeks with these keys.
+    if (target instanceof HTMLMediaElement) return;
     if (key === "ArrowLeft") step(-1);
     if (key === "ArrowRight") step(1);
   };
   return (
     <Modal className="viewer" aria-label={nameOf(file.key)} onClose={() => onView(undefined)} onKeyDown={onKeyDown}>
-      <figure>
-        <LargePicture key={file.key + file.version} library={library} file={file} />
-        <IconButton icon={X} label="Close" className="icon close" onClick={closeModal} />
-        <IconButton icon={ChevronLeft} label="Previous" className="icon previous" onClick={() => step(-1)} />
-        <IconButton icon={ChevronRight} label="Next" className="icon next" onClick={() => step(1)} />
+      <div className="heading row">
+        <IconButton icon={X} label="Close" onClick={closeModal} />
+        <div className="grow">
+          <h2 className="name" title={nameOf(file.key)}>{nameOf(file.key)}</h2>
+          <small className="name">{width && `${width} × ${height} · `}{sizeText(file.size)} · {dateText(file.modified)}</small>
+        </div>
+      </div>
+      <Actions key={file.key} library={library} items={[file]} onMoved={() => onChanged()} onChanged={onChanged} />
+      <figure className="stage">
+        <Preview key={file.key + file.version} library={library} file={file} />
+        {files.length > 1 && <IconButton icon={ChevronLeft} label="Previous" className="icon previous" onClick={() => step(-1)} />}
+        {files.length > 1 && <IconButton icon={ChevronRight} label="Next" className="icon next" onClick={() => step(1)} />}
       </figure>
-      <aside>
-        <h2>{nameOf(file.key)}</h2>
-        <p>{width && `${width} × ${height} · `}{sizeText(file.size)}<br />{dateText(file.modified)}</p>
-        <Actions key={file.key} library={library} item={file} onMoved={onChanged} />
-      </aside>
+      <Notices />
     </Modal>
   );
 }
