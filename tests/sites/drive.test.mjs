@@ -16,7 +16,8 @@ const GALLERY = join(ROOT, "client-wasm/gallery/");
 process.env.HOLDFAST_NODE_BIN = binary;
 await import(createRequire(GALLERY).resolve("tsx"));
 const { LocalStack } = await import(`${GALLERY}dev/local-stack.ts`);
-const { addPhoto, button, card, loaded, screenshot, signInLocally } = await import(`${GALLERY}test/browser.ts`);
+const { addPhoto, button, card, loaded, openPdf, screenshot, signInLocally } = await import(`${GALLERY}test/browser.ts`);
+const { pdfOf } = await import(`${GALLERY}test/pdfs.ts`);
 
 test("users sign in, upload and share in the team drive, served by the node that stores its files", async (t) => {
   const scope = Scope.of(t);
@@ -52,6 +53,11 @@ test("users sign in, upload and share in the team drive, served by the node that
   await screenshot(alice, "deployed");
 
   const bob = await open("bob");
+  // The site must serve the worker and the data files of PDF.js.
+  await bob.setInputFiles("#pick", { name: "report.pdf", mimeType: "application/pdf", buffer: pdfOf({ pages: 1 }) });
+  await openPdf(bob, "report.pdf");
+  await button(bob, "Close").click();
+
   for (const name of ["Shared with me", "lake.jpg"]) await bob.getByRole("link", { name }).click();
   assert.equal(new URL(await loaded(bob.locator("img").last())).origin, stack.nodeUrl);
   await screenshot(bob, "deployed-shared");

@@ -1,6 +1,7 @@
 /** Operates the gallery as a user does. */
 
-import { mkdirSync, mkdtempSync } from "node:fs";
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { Locator, Page } from "playwright-core";
@@ -29,7 +30,7 @@ export async function signIn(page: Page, account: string): Promise<void> {
   await button(page, "Sign in").click();
   await button(page, `Continue as ${account}`).click();
   await page.locator("#user", { hasText: account }).waitFor();
-  await page.locator("main li, main .panel").first().waitFor();
+  await page.locator("main li, main .panel, #empty").first().waitFor();
   await page.evaluate('import("/test/in-page.ts").then(() => undefined)');
 }
 
@@ -45,10 +46,21 @@ export async function addPhoto(page: Page, name: string, seed: number, paddingBy
   await loaded(card(page, name).locator("img"));
 }
 
-export async function deletePhoto(page: Page, name: string): Promise<void> {
+/** Answers the open question with the button of this name. */
+export async function answer(page: Page, name: string): Promise<void> {
+  await button(page.locator(".question"), name).click();
+}
+
+/** Waits for a notice. */
+export async function told(page: Page, text: string | RegExp): Promise<void> {
+  await page.locator(".toast:visible", { hasText: text }).waitFor();
+}
+
+/** The page asks first if the photo is shared, or is somebody else's. */
+export async function deletePhoto(page: Page, name: string, { isAsked = false } = {}): Promise<void> {
   await card(page, name).click();
-  page.once("dialog", (dialog) => void dialog.accept());
   await button(page.getByRole("dialog"), "Delete").click();
+  if (isAsked) await answer(page, "Move to trash");
   await card(page, name).waitFor({ state: "detached" });
 }
 
@@ -75,12 +87,56 @@ export function photoNames(page: Page): Promise<string[]> {
   return page.locator("#files .name").allTextContents();
 }
 
-/** Saves screenshots at the widths of a desktop and a phone, if `$GALLERY_SHOTS` names a folder. */
+/** Saves screenshots at the widths of a desktop and a phone, light and dark, if `$GALLERY_SHOTS` names a folder. */
 export async function screenshot(page: Page, name: string): Promise<void> {
-  const [folder, desktop] = [process.env.GALLERY_SHOTS, page.viewportSize()];
-  if (!folder || desktop === null) return;
-  await page.screenshot({ path: join(folder, `${name}.png`) });
-  await page.setViewportSize({ width: 390, height: 780 });
-  await page.screenshot({ path: join(folder, `${name}-phone.png`), animations: "disabled" });
-  await page.setViewportSize(desktop);
+  const folder = process.env.GALLERY_SHOTS;
+  const viewport = page.viewportSize();
+  if (!folder || viewport === null) return;
+  const devices = { desktop: { width: 1280, height: 720 }, phone: { width: 390, height: 780 } };
+  for (const [device, size] of Object.entries(devices)) {
+    await page.setViewportSize(size);
+    for (const colorScheme of ["dark", "light"] as const) {
+      await page.emulateMedia({ colorScheme });
+      await page.screenshot({ path: join(folder, `${name}-${device}-${colorScheme}.png`), animations: "disabled" });
+    }
+  }
+  await page.setViewportSize(viewport);
+}
+
+/** Follows the link of a place or a folder. */
+export async function go(page: Page, name: string): Promise<void> {
+  await page.getByRole("link", { name }).first().click();
+}
+
+/** Ticks the checkboxes of files and folders. */
+export async function select(page: Page, ...names: string[]): Promise<void> {
+  for (const name of names) {
+    await page.getByLabel(`Select ${name}`, { exact: true }).check();
+  }
+}
+
+/** Waits until the elements of `selector` have exactly these texts, in this order. A live listing follows a change a little later. */
+export async function shows(page: Page, texts: readonly string[], selector = ".items li .name"): Promise<void> {
+  try {
+    await page.waitForFunction(
+      (wanted) => JSON.stringify([...document.querySelectorAll(wanted.selector)].map((element) => element.textContent)) === wanted.json,
+      { selector, json: JSON.stringify(texts) },
+    );
+  } catch (timeout) {
+    assert.deepEqual(await page.locator(selector).allTextContents(), texts);
+    throw timeout;
+  }
+}
+
+/** Clicks `trigger`, and resolves to the file that the browser saves. */
+export async function downloaded(trigger: Locator): Promise<{ name: string; bytes: Buffer }> {
+  const [download] = await Promise.all([trigger.page().waitForEvent("download"), trigger.click()]);
+  return { name: download.suggestedFilename(), bytes: readFileSync(await download.path()) };
+}
+
+/** Opens a PDF of `pdfs.ts`, and waits for its first page. Fails unless the app serves the font that PDF.js asks for. */
+export async function openPdf(page: Page, name: string): Promise<void> {
+  const [font] = await Promise.all([page.waitForResponse(/FoxitDingbats\.pfb$/), card(page, name).click()]);
+  assert((await font.body()).equals(readFileSync(join(ROOT, "node_modules/pdfjs-dist/standard_fonts/FoxitDingbats.pfb"))));
+  await page.getByLabel("Page 1", { exact: true }).locator("canvas").waitFor();
 }

@@ -1,7 +1,7 @@
 /** The gallery as `npm start` runs it, in Chromium. Later tests use the first one's photos. */
 
 import assert from "node:assert/strict";
-import { rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { after, before, describe, test } from "node:test";
 
@@ -12,7 +12,7 @@ import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
 import { LocalStack } from "../dev/local-stack.js";
 import { ROOT } from "../dev/repository.js";
-import { addPhoto, button, card, deletePhoto, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.js";
+import { addPhoto, answer, button, card, deletePhoto, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.js";
 import { landscape } from "./photos.js";
 
 /** A slash is escaped in the user's folder, and markup must stay text. */
@@ -42,7 +42,7 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test("a user of any name sees uploads as thumbnails, newest first, and their usage", async () => {
+  test("a user of any name sees uploads as thumbnails, by name, and their usage", async () => {
     await button(page, "Sign in").waitFor();
     await screenshot(page, "sign-in");
     await signInLocally(page, USER);
@@ -50,7 +50,7 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
     await addPhoto(page, "hills.jpg", 3);
     await addPhoto(page, "dunes #1, ü.jpg", 8);
     await addPhoto(page, "lake.jpg", 4, 2 << 20);
-    assert.deepEqual(await photoNames(page), ["lake.jpg", "dunes #1, ü.jpg", "hills.jpg"]);
+    assert.deepEqual(await photoNames(page), ["dunes #1, ü.jpg", "hills.jpg", "lake.jpg"]);
     await page.locator("#quota", { hasText: /^2\.\d MiB of 1 GiB$/ }).waitFor();
 
     const thumbnail = await fetch(await loaded(card(page, "dunes").locator("img")), { headers: { accept: "image/webp" } });
@@ -90,7 +90,7 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
     await links.nth(1).waitFor({ state: "detached" });
     assert.deepEqual([await status(lasting), await status(expiring)], [200, 401]);
     await button(page, "Close").click();
-    await deletePhoto(page, "lake.jpg");
+    await deletePhoto(page, "lake.jpg", { isAsked: true });
     assert.equal(await status(lasting), 401);
   });
 
@@ -135,20 +135,29 @@ describe("gallery with local rules", { timeout: 240_000 }, () => {
   test("a HEIC photo gets a thumbnail", async () => {
     await page.setInputFiles("#pick", join(ROOT, "../../tests/images/heic/phone.heic"));
     await loaded(card(page, "phone.heic").locator("img"));
+    // Windows has no type for the extension, unless a codec is installed.
+    const buffer = readFileSync(join(ROOT, "../../tests/images/heic/phone.heic"));
+    await page.setInputFiles("#pick", { name: "IMG_1.HEIC", mimeType: "application/octet-stream", buffer });
+    await loaded(card(page, "IMG_1.HEIC").locator("img"));
+    await card(page, "IMG_1.HEIC").click();
+    await loaded(page.getByAltText("IMG_1.HEIC"));
+    const original = await fetch(await page.getByRole("link", { name: "Download" }).getAttribute("href") ?? "", { method: "HEAD" });
+    assert.equal(original.headers.get("content-type"), "image/heic");
+    await button(page, "Close").click();
   });
 
   test("renaming a folder to a name that exists asks before it merges", async () => {
-    const save = async (action: string, name: string): Promise<void> => {
+    const save = async (action: string, name: string, reply?: string): Promise<void> => {
       await button(page, action).click();
       await page.getByRole("textbox", { name: "Name" }).fill(name);
       await button(page, "Save").click();
-      await page.getByRole("dialog").waitFor({ state: "detached" });
+      if (reply) await answer(page, reply);
+      await page.getByRole("dialog").first().waitFor({ state: "detached" });
     };
     for (const name of ["Old", "New"]) await save("New folder", name);
     await page.getByRole("link", { name: "Old" }).click();
-    for (const [answer, name] of [["dismiss", "Old"], ["accept", "New"]] as const) {
-      page.once("dialog", (dialog) => void dialog[answer]());
-      await save("Rename", "New");
+    for (const [reply, name] of [["Cancel", "Old"], ["Merge", "New"]] as const) {
+      await save("Rename", "New", reply);
       await page.locator(".title", { hasText: name }).waitFor();
     }
   });

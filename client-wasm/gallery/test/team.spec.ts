@@ -9,10 +9,9 @@ import type { Page } from "playwright-core";
 import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
 import { LocalStack } from "../dev/local-stack.js";
-import { addPhoto, button, card, deletePhoto, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.js";
+import { addPhoto, answer, button, card, deletePhoto, go, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.js";
 import { landscape } from "./photos.js";
 
-const go = (page: Page, name: string) => page.getByRole("link", { name }).first().click();
 const dialog = (page: Page) => page.getByRole("dialog").last();
 const heading = (page: Page, name: string) => page.getByRole("heading", { name }).waitFor();
 const status = async (url: string) => (await fetch(url, { method: "HEAD" })).status;
@@ -110,7 +109,7 @@ describe("a team drive", { timeout: 300_000 }, () => {
     await alice.getByRole("link", { name: "Day #2 <b>" }).waitFor();
     await addPhoto(alice, "blurred.jpg", 6);
     await screenshot(alice, "folder");
-    await deletePhoto(bob, "blurred.jpg");
+    await deletePhoto(bob, "blurred.jpg", { isAsked: true });
     await card(alice, "blurred.jpg").waitFor({ state: "detached" });
 
     await card(bob, "dunes.jpg").click();
@@ -168,7 +167,7 @@ describe("a team drive", { timeout: 300_000 }, () => {
     await go(bob, "Iceland");
     await go(bob, "Day #2 <b>");
     await heading(bob, "This folder is empty");
-    assert.equal(await bob.getByRole("button", { name: /^(Upload|New folder|Rename|Delete|Share)$/ }).count(), 0);
+    assert.equal(await bob.getByRole("button", { name: /^(Upload|New folder|Rename|Move|Delete|Share)$/ }).count(), 0);
     await button(alice, "Create link").click();
     folderLink = await alice.getByRole("textbox", { name: "Link" }).inputValue();
     const index = await bob.goto(folderLink).then(() => bob.content());
@@ -200,7 +199,7 @@ describe("a team drive", { timeout: 300_000 }, () => {
     await button(alice, "Share").click();
     await share(alice, "User", "bob");
     await button(dialog(alice), "Close").click();
-    await button(alice.locator(".viewer figure"), "Close").click();
+    await button(alice.locator(".viewer .heading"), "Close").click();
     await go(bob, "Shared with me");
     await go(bob, "private lake.jpg");
     const url = await loaded(card(bob, "private").locator("img"));
@@ -208,20 +207,29 @@ describe("a team drive", { timeout: 300_000 }, () => {
     const row = bob.locator("#received li", { hasText: "private" });
     await row.waitFor();
     await screenshot(bob, "shared-with-me");
-    bob.once("dialog", (question) => void question.accept());
     await button(row, "Leave").click();
+    await answer(bob, "Leave");
     await row.waitFor({ state: "detached" });
     assert.equal(await status(url), 403);
   });
 
-  test("deleting a folder ends its grants and links, and no page threw an error", async () => {
+  test("deleting a folder ends its grants and links", async () => {
     await go(alice, "My files");
     await go(alice, "Iceland");
-    alice.once("dialog", (question) => void question.accept());
     await button(alice, "Delete").click();
+    await answer(alice, "Move to trash");
     await card(alice, "private").waitFor();
     assert.equal(await status(folderLink), 401);
     await heading(bob, "Nothing is shared with you");
+  });
+
+  test("undo brings the folder's files back without its links, and no page threw an error", async () => {
+    await button(alice, "Undo").click();
+    await alice.getByText("Restored “Iceland”.").waitFor();
+    await go(alice, "Iceland");
+    await card(alice, "sand.jpg").waitFor();
+    assert.deepEqual(await photoNames(alice), ["hills.jpg", "Lake.jpg", "plan.txt", "sand.jpg"]);
+    assert.equal(await status(folderLink), 401);
     assert.deepEqual(pageErrors, []);
   });
 });
