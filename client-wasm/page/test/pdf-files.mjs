@@ -4,6 +4,8 @@ export const RED = [255, 0, 0];
 export const BLUE = [0, 0, 255];
 
 const HELVETICA = "<< /Type /Font /Subtype /Type1 /BaseFont /Helvetica >>";
+/** A standard font that browsers lack, so the console brings it. */
+export const SYMBOL_FONT = "<< /Type /Font /Subtype /Type1 /BaseFont /Symbol >>";
 /** A Japanese font that is not embedded, with one of Adobe's character maps. */
 export const NAMED_JAPANESE_FONT = `<< /Type /Font /Subtype /Type0 /BaseFont /HeiseiMin-W3 /Encoding /UniJIS-UCS2-H /DescendantFonts [<< /Type /Font
 /Subtype /CIDFontType0 /BaseFont /HeiseiMin-W3 /CIDSystemInfo << /Registry (Adobe) /Ordering (Japan1) /Supplement 2 >>

@@ -36,8 +36,6 @@ test("a folder with a PDF and folder markers", async (t) => {
     await tab.confirm("Close");
     assert.equal(await page.locator("iframe, object, embed").count(), 0);
     assert.doesNotMatch(requested, /^blob:/m);
-    const [worker = assert.fail("no worker")] = page.workers();
-    await Promise.all([new Promise((resolve) => worker.once("close", resolve)), tab.click("Close details")]);
   });
 
   await tab.step("a folder marker is not counted as a file", async () => {

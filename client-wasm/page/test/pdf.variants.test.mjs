@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Store } from "../../js/dist/inline.js";
 import { openTab } from "./browser.mjs";
-import { consoleUrl, startNode } from "./nodes.mjs";
-import { BLUE, colourOf, ENCRYPTION, NAMED_JAPANESE_FONT, pdfOf, RED } from "./pdf-files.mjs";
+import { consoleUrl, startNode, until } from "./nodes.mjs";
+import { BLUE, colourOf, ENCRYPTION, NAMED_JAPANESE_FONT, pdfOf, RED, SYMBOL_FONT } from "./pdf-files.mjs";
 
 test("the limits of the PDF preview", async (t) => {
   const node = await startNode(t);
@@ -13,6 +13,7 @@ test("the limits of the PDF preview", async (t) => {
   await store.buckets.create("docs", 'trash = "30d"');
   const files = {
     "plain.pdf": pdfOf([RED]),
+    "symbols.pdf": pdfOf([RED], { font: SYMBOL_FONT }),
     "cut.pdf": pdfOf([RED]).slice(0, 90),
     "page.pdf": "<script>window.ran = true</script>",
     "locked.pdf": pdfOf([RED], { trailer: ENCRYPTION }),
@@ -49,6 +50,15 @@ test("the limits of the PDF preview", async (t) => {
     await tab.click("History");
     await page.getByRole("button", { name: /^Preview/ }).last().click();
     assert.deepEqual(await colourOf(tab.front, "Page 1 of plain.pdf"), RED);
+  });
+
+  await tab.step("a document's fonts and its worker end with its preview", async () => {
+    const countFonts = () => page.evaluate(() => document.fonts.size);
+    await open("symbols.pdf");
+    assert.deepEqual(await colourOf(tab.front, "Page 1 of symbols.pdf"), RED);
+    assert.notEqual(await countFonts(), 0);
+    await tab.click("Close details");
+    await until(async () => (await countFonts()) === 0 && page.workers().length === 0);
   });
 
   await tab.step("damaged, encrypted and large files are named as such", async () => {

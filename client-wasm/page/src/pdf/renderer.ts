@@ -83,8 +83,8 @@ export class Pdf {
     }
   }
 
-  /** Removes the document's fonts from the page. */
-  close(): void {
-    void this.#document.destroy();
+  /** Removes the document's fonts from the page, which needs a last answer from the worker. */
+  close(): Promise<void> {
+    return this.#document.destroy();
   }
 }

@@ -6,6 +6,9 @@ import { useSession } from "../session/session.js";
 import { assetUrl, loadFailure, loadPart } from "../shell/on-demand.js";
 import type { Pdf } from "./renderer.js";
 
+/** After its preview has closed, a worker that has not cleaned up in this time is terminated. */
+const CLOSING_MS = 5_000;
+
 export interface PdfSource {
   readonly store: Store;
   readonly info: ObjectInfo;
@@ -46,7 +49,9 @@ export function usePdf({ store, info: { key }, versionId }: PdfSource): State {
 async function openPdf(download: Promise<ArrayBuffer>, { signal, onMissingText }: { signal: AbortSignal; onMissingText(): void }): Promise<Pdf> {
   const [bytes, { Pdf }, worker] = await Promise.all([download, loadPart("pdf"), startWorker(signal)]);
   const pdf = await Pdf.open(bytes, { worker, assetsUrl: assetUrl("./"), onMissingText });
-  signal.addEventListener("abort", () => pdf.close());
+  const close = () => void pdf.close().finally(() => worker.terminate());
+  if (signal.aborted) close();
+  signal.addEventListener("abort", close);
   return pdf;
 }
 
@@ -54,7 +59,7 @@ async function openPdf(download: Promise<ArrayBuffer>, { signal, onMissingText }
 function startWorker(signal: AbortSignal): Promise<Worker> {
   const url = assetUrl("pdf-worker.js");
   const worker = new Worker(url, { type: "module" });
-  signal.addEventListener("abort", () => worker.terminate());
+  signal.addEventListener("abort", () => setTimeout(() => worker.terminate(), CLOSING_MS));
   return new Promise((resolve, reject) => {
     worker.addEventListener("message", () => resolve(worker), { once: true });
     worker.addEventListener("error", (event) => void loadFailure(url, event).then(reject), { once: true });
