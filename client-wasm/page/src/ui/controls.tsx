@@ -78,10 +78,12 @@ export function Field({ label, hint, onValue, ...rest }: FieldProps) {
 
 interface TextAreaProps extends ComponentProps<"textarea"> {
   label: string;
+  value: string;
   hint: string;
   onValue(value: string): void;
 }
 
+/** Grows with its lines, so that none is hidden. */
 export function TextArea({ label, hint, onValue, ...rest }: TextAreaProps) {
   const id = useId();
   return (
@@ -90,7 +92,7 @@ export function TextArea({ label, hint, onValue, ...rest }: TextAreaProps) {
       <textarea
         id={id}
         aria-describedby={`${id}-hint`}
-        rows={2}
+        rows={Math.max(2, rest.value.split("\n").length)}
         autoCapitalize="off"
         spellCheck={false}
         onChange={(event) => onValue(event.target.value)}
