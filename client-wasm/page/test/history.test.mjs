@@ -194,7 +194,7 @@ test("history on a secured node", async (t) => {
     await page.goto(`${url}#/trash/docs`);
     await tab.click("Empty trash");
     await tab.click("Empty trash");
-    await tab.sees("Stopped: 1 file purged");
+    await tab.sees("Stopped: 1 item purged");
     await tab.confirm("Close");
     await tab.click("History of contract.txt");
     await onVersion(1, "Retention and legal hold");

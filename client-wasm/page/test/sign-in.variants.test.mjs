@@ -234,7 +234,11 @@ test("without a refresh token, uploads wait for the same person", async (t) => {
     const popup = await openPopup(tab);
     await popup.getByText("olga").waitFor();
     await popup.close();
-    for (let minute = 0; minute < 7; minute++) await page.clock.fastForward(60_000);
+    const row = page.locator(".uploads li", { hasText: "trips/film" });
+    await until(async () => {
+      await page.clock.fastForward(60_000);
+      return (await row.innerText()).includes("Queued");
+    });
   });
 
   await tab.step("another account is refused, and the same one finishes every upload", async () => {
