@@ -75,10 +75,11 @@ async function flood(t, accountName, plansOf, memoryBytes = 6144 * MIB) {
 }
 
 async function sendWave(node, bystander, { options, quietMs, requests }) {
+  const changes = await requests[0].route.prepare?.();
   const before = await residentOf(node);
   const wave = new Wave(node, options);
   try {
-    for (const request of requests) wave.add(request);
+    for (const request of requests) wave.add({ ...request, route: { ...request.route, ...changes } });
     // The bystander's small objects are too little to matter among what the flooder holds.
     const risen = Promise.all([bystander.small(), wave.risen(quietMs)]);
     const [[faults], held] = await Promise.all([risen, mostHeldUntil(node, risen)]);

@@ -8,6 +8,7 @@
 //   oversized  the start of one that is far too large
 //
 // `buffers` is "request" or "response" where that side is large enough to fill a memory budget.
+// `prepare`, if a route has it, runs before each wave and resolves to changes of the route.
 
 import { randomBytes } from "node:crypto";
 
@@ -18,6 +19,7 @@ import { operationId } from "./operation-id.mjs";
 import { encode, frame } from "./protobuf.mjs";
 import { s3Routes, sessionRoutes } from "./s3-routes.mjs";
 import { carriesBody, encodeRequest, isBatch, RPCS } from "./schema.mjs";
+import { tusRoutes } from "./tus-routes.mjs";
 
 const EMPTY = Buffer.alloc(0);
 const ZEROS = Buffer.alloc(MIB);
@@ -40,6 +42,7 @@ export async function routesOf(node, account, accessKeyId) {
     ...RPCS.flatMap((rpc) => ownRpc(rpc, account)),
     ...STANDARD_RPCS.flatMap(([name, message]) => standardRpc(name, message)),
     ...plainRoutes(account, await consoleFiles(node)),
+    ...tusRoutes(node, account),
   ].map((route) => ({ ...route, headers: { ...route.headers, ...bearer(account.token) } }));
   const defaults = { protocols: ["h1", "h2"], valid: EMPTY, largest: ZEROS, opening: EMPTY, filler: ZEROS, oversized: EMPTY };
   const s3 = account.token ? sessionRoutes(node, account) : s3Routes(account, accessKeyId);
