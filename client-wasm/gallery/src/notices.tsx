@@ -30,11 +30,13 @@ interface Notice extends Outcome {
 const PerformContext = createContext<(task: Task) => void>(() => {
   throw new Error("usePerform needs a NoticeProvider");
 });
+const EndedContext = createContext(0);
 const ListContext = createContext({ notices: [] as readonly Notice[], dismiss(_id: number): void {} });
 
 /** `onTaskEnded` must keep its identity between renders. */
 export function NoticeProvider({ children, onTaskEnded }: { children: ReactNode; onTaskEnded(): void }) {
   const [notices, setNotices] = useState<readonly Notice[]>([]);
+  const [endedCount, setEndedCount] = useState(0);
   const lastId = useRef(0);
   const dismiss = useCallback((id: number) => setNotices((all) => all.filter((notice) => notice.id !== id)), []);
 
@@ -42,6 +44,7 @@ export function NoticeProvider({ children, onTaskEnded }: { children: ReactNode;
     const id = ++lastId.current;
     setNotices((all) => [...all, { id, text: task.text, isRunning: true }]);
     const outcome = await task.run().catch((error: unknown): Outcome => ({ text: errorText(error), hasFailed: true }));
+    setEndedCount((count) => count + 1);
     onTaskEnded();
     if (outcome === undefined) {
       dismiss(id);
@@ -57,7 +60,9 @@ export function NoticeProvider({ children, onTaskEnded }: { children: ReactNode;
 
   return (
     <PerformContext value={perform}>
-      <ListContext value={{ notices, dismiss }}>{children}</ListContext>
+      <EndedContext value={endedCount}>
+        <ListContext value={{ notices, dismiss }}>{children}</ListContext>
+      </EndedContext>
     </PerformContext>
   );
 }
@@ -65,6 +70,11 @@ export function NoticeProvider({ children, onTaskEnded }: { children: ReactNode;
 /** Returns the function that starts a task and reports on it. */
 export function usePerform(): (task: Task) => void {
   return useContext(PerformContext);
+}
+
+/** Grows whenever a task has ended. A list that is not live can depend on it. */
+export function useEndedTaskCount(): number {
+  return useContext(EndedContext);
 }
 
 /** A task that only reports on work that has already ended. */

@@ -1,35 +1,42 @@
 /** The user's deleted files and folders: restore them, or delete them forever. */
 
-import type { Store, TrashEntry } from "holdfast";
-import { useTrash } from "holdfast/react";
+import type { CallOptions, Store, TrashEntry } from "holdfast";
 import { ArchiveRestore, Folder, Trash2 } from "lucide-react";
-import { useMemo, useState } from "react";
+import { useCallback, useMemo, useState } from "react";
 
 import { forEachPath, outcomeOf, throwIfFailed } from "./changes/batch.js";
 import { undelete } from "./changes/delete.js";
-import { Empty, IconButton, Problem } from "./controls.js";
+import { Empty, IconButton, Problem, Spinner } from "./controls.js";
 import { KindIcon } from "./kinds.js";
 import { folderName, type Library } from "./library.js";
-import { type Task, usePerform } from "./notices.js";
+import { type Task, useEndedTaskCount, usePerform } from "./notices.js";
 import { isFolder, nameOf, parentOf, trailOf } from "./paths.js";
 import { useAsk } from "./questions.js";
 import { countText, dayText, itemsText, sizeText } from "./text.js";
 import { filesOf, type TrashItem, trashItems } from "./trash-items.js";
+import { useFetched } from "./use-async.js";
 
 /** The most deleted keys to show. Each change fetches them all again. */
 const KEYS_MAX = 5_000;
+/** Each listed key counts towards the user's rate limit, by default 500 a second. A page stays well below that. */
+const PAGE_SIZE = 200;
 
 export function Trash({ library }: { library: Library }) {
   const { store, root } = library;
-  const { entries, complete, loading, error, refresh } = useTrash(store, root, { limit: KEYS_MAX });
-  const items = useMemo(() => trashItems(root, entries), [root, entries]);
-  const [isBusy, setBusy] = useState(false);
+  const endedCount = useEndedTaskCount();
+  const [isChanging, setChanging] = useState(false);
+  // `useTrash` is live, so it would list the whole trash again and again while a large folder is restored.
+  const { value: listing, error } = useFetched(useCallback(async (signal: AbortSignal) => {
+    return { endedCount, entries: await listTrash(store, root, { limit: KEYS_MAX + 1, signal }) };
+  }, [store, root, endedCount]));
+  const items = useMemo(() => trashItems(root, listing?.entries.slice(0, KEYS_MAX) ?? []), [root, listing]);
+  const isBusy = isChanging || listing?.endedCount !== endedCount;
   const perform = usePerform();
   const ask = useAsk();
 
   function change({ text, run }: Task): void {
-    setBusy(true);
-    perform({ text, run: () => run().finally(() => refresh().then(() => setBusy(false))) });
+    setChanging(true);
+    perform({ text, run: () => run().finally(() => setChanging(false)) });
   }
 
   function onRestore(path: string): void {
@@ -80,8 +87,9 @@ export function Trash({ library }: { library: Library }) {
           </li>
         ))}
       </ul>
-      {!complete && items.length > 0 && <p>Only the first {countText(KEYS_MAX, "file")} are shown.</p>}
-      {items.length === 0 && !loading && !error && <Empty icon={Trash2} title="The trash is empty">Deleted files stay here for a while, so you can restore them.</Empty>}
+      {listing === undefined && !error && <div className="empty row"><Spinner /></div>}
+      {listing && listing.entries.length > KEYS_MAX && <p>Only the first {countText(KEYS_MAX, "file")} are shown.</p>}
+      {listing?.entries.length === 0 && <Empty icon={Trash2} title="The trash is empty">Deleted files stay here for a while, so you can restore them.</Empty>}
     </>
   );
 }
@@ -107,13 +115,17 @@ function Details({ library, item }: { library: Library; item: TrashItem }) {
 /** The deleted keys of one item. A folder is listed again, since the page may show only a part of it. */
 async function keysOf({ store, root }: Library, path: string): Promise<string[]> {
   if (!isFolder(path)) return [path];
-  const entries: TrashEntry[] = [];
-  for await (const entry of store.trash.list(path)) {
-    entries.push(entry);
-  }
-  const item = trashItems(root, entries).find(({ head }) => head.key === path);
+  const item = trashItems(root, await listTrash(store, path)).find(({ head }) => head.key === path);
   if (item === undefined) throw new Error("This folder is no longer in the trash.");
   return item.entries.map(({ key }) => key);
+}
+
+async function listTrash(store: Store, prefix: string, { limit = Infinity, ...call }: CallOptions & { limit?: number } = {}): Promise<TrashEntry[]> {
+  const entries: TrashEntry[] = [];
+  for await (const entry of store.trash.list(prefix, { ...call, pageSize: PAGE_SIZE })) {
+    if (entries.push(entry) >= limit) break;
+  }
+  return entries;
 }
 
 async function purge(store: Store, keys: readonly string[]): Promise<void> {

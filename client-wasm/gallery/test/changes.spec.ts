@@ -40,7 +40,7 @@ async function shareSelection(page: Page, email: string): Promise<string> {
   return link;
 }
 
-describe("changes in the drive", { timeout: 400_000 }, () => {
+describe("changes in the drive", { timeout: 600_000 }, () => {
   const drive = new DriveFixture();
 
   test("undo restores what one delete removed, and nothing that was deleted before", async () => {
@@ -116,6 +116,30 @@ describe("changes in the drive", { timeout: 400_000 }, () => {
     await page.getByText("The trash is empty").waitFor();
     await page.locator("#quota", { hasText: /^[\d.]+ (B|KiB) of/ }).waitFor();
     await screenshot(page, "trash-empty");
+  });
+
+  test("a folder of more files than the rate limit's burst is listed in the trash, and restored", async () => {
+    const paths = Array.from({ length: 1_200 }, (_, number) => `Large/${number}.txt`);
+    const { page, account } = await drive.signIn("collector", { files: { "Large/": "", ...Object.fromEntries(paths.map((path) => [path, path])) } });
+    await select(page, "Large");
+    await act(page, "Delete");
+    await told(page, "Moved “Large” to the trash.");
+    await go(page, "Trash");
+    await page.getByText("1,200 files").waitFor();
+    await button(page, "Restore").click();
+    await page.getByText("The trash is empty").waitFor();
+    const sample = paths.filter((_, index) => index % 37 === 0 || index === paths.length - 1);
+    assert.deepEqual(await account.read(...sample), sample);
+  });
+
+  test("the trash follows an undo", async () => {
+    const { page } = await drive.signIn("waverer", { files: { "a.txt": "a" } });
+    await select(page, "a.txt");
+    await act(page, "Delete");
+    await go(page, "Trash");
+    await trashShows(page, ["a.txt"]);
+    await button(page, "Undo").click();
+    await page.getByText("The trash is empty").waitFor();
   });
 
   test("a file that was deleted before its folder is an item of its own in the trash", () => {
