@@ -445,7 +445,7 @@ impl Multipart {
                 &context.principal,
                 Error::new(
                     Code::Forbidden,
-                    "multipart uploads need an access key for this object, or a signed-in user",
+                    "resumable and multipart uploads need an access key for this object, or a signed-in user",
                 ),
             )),
         }

@@ -56,6 +56,11 @@ impl ResumableUpload {
         self.record.slot.id()
     }
 
+    /// The object that it becomes.
+    pub fn name(&self) -> &ObjectName {
+        &self.record.name
+    }
+
     /// A full progress means that the object was made.
     pub fn progress(&self) -> Progress {
         self.progress

@@ -24,7 +24,7 @@ use node_objects::{Charge, ObjectApi, RequestContext, ResumableUpload, Terms};
 use tonic::body::Body;
 
 use address::{UploadAddress, base_url};
-use body::Appender;
+use body::{Appender, IfBroken};
 use metadata::NewFile;
 use refusal::Refusal;
 
@@ -126,6 +126,9 @@ impl Tus {
     }
 
     async fn create(&self, call: &mut Call<'_>) -> Result<Response<Body>, Refusal> {
+        if let Some(unannounced) = call.body.take_if(|body| body.size_hint().exact().is_none()) {
+            call.body = Some(body::empty_or_begun(unannounced).await?);
+        }
         let headers = &call.parts.headers;
         let length = number(headers, &UPLOAD_LENGTH)?;
         let NewFile { name, head, description } = NewFile::parse(headers)?;
@@ -148,7 +151,7 @@ impl Tus {
         let mut upload = uploads.create(&call.context, &name, head, terms).await?;
         let address = UploadAddress { name, id: upload.id() };
         if has_body {
-            upload = self.append(call, upload).await?;
+            upload = self.append(call, upload, IfBroken::Abort).await?;
         }
         let mut response = self.with_offset(StatusCode::CREATED, &upload);
         response.headers_mut().insert(LOCATION, ascii(address.url_under(&base_url)));
@@ -180,16 +183,22 @@ impl Tus {
             return Err(Refusal::wrong_offset(progress.offset));
         }
         progress.check_fits(call.announced_bytes().unwrap_or(0))?;
-        let upload = self.append(call, upload).await?;
+        let upload = self.append(call, upload, IfBroken::KeepBytes).await?;
         Ok(self.with_offset(StatusCode::NO_CONTENT, &upload))
     }
 
-    async fn append(&self, call: &mut Call<'_>, upload: ResumableUpload) -> Result<ResumableUpload, Error> {
+    async fn append(
+        &self,
+        call: &mut Call<'_>,
+        upload: ResumableUpload,
+        if_broken: IfBroken,
+    ) -> Result<ResumableUpload, Error> {
         let appender = Appender {
             api: self.api.clone(),
             context: call.context.clone(),
             charge: call.charge.clone(),
             metrics: self.metrics.clone(),
+            if_broken,
         };
         appender.run(upload, call.body.take().unwrap_or_default()).await
     }

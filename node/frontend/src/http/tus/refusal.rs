@@ -57,9 +57,7 @@ impl Refusal {
             StatusCode::METHOD_NOT_ALLOWED => {
                 Some((ALLOW, HeaderValue::from_static("OPTIONS, POST, HEAD, PATCH, DELETE")))
             }
-            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
-                Some((RETRY_AFTER, HeaderValue::from_static("1")))
-            }
+            StatusCode::SERVICE_UNAVAILABLE => Some((RETRY_AFTER, HeaderValue::from_static("1"))),
             _ => None,
         };
         response.headers_mut().extend(hint);
@@ -86,6 +84,8 @@ impl From<Error> for Refusal {
                 };
             }
             Code::Fenced | Code::StaleOpId(_) => StatusCode::LOCKED,
+            // Clients give up after a 429.
+            Code::Overloaded => StatusCode::SERVICE_UNAVAILABLE,
             // Clients would retry a 507.
             Code::QuotaExceeded => StatusCode::PAYLOAD_TOO_LARGE,
             _ => http_status(&error.code),
