@@ -3,6 +3,7 @@
 use crate::access::{Action, BucketPolicy, Caller, Claims, Delegation, Limits, Link, On, Rule, Verb};
 use crate::condition::Condition;
 use crate::image::ImageOptions;
+use crate::site::Releases;
 use crate::term::{Ballot, Version};
 
 /// Why an action is allowed.
@@ -59,6 +60,30 @@ pub enum Miss<'a> {
 
 /// Decides an action. Of several rules that allow it, one without `owner` counts, and then the one with the largest quota.
 pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
+    let is_withheld =
+        policy.website.is_some() && action.verb == Verb::Read && Releases::is_withheld(action.key);
+    decide_with(policy, caller, action, if is_withheld { Public::Withheld } else { Public::Counts })
+}
+
+/// Decides a read that a website makes for its visitor. The site has chosen the key, so nothing is withheld.
+pub fn decide_visit(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
+    decide_with(policy, caller, action, Public::Counts)
+}
+
+/// Whether what a bucket allows everybody counts for an action.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Public {
+    Counts,
+    /// The key is a release's file, which a later deploy must be able to withdraw.
+    Withheld,
+}
+
+fn decide_with(
+    policy: &BucketPolicy,
+    caller: &Caller,
+    action: &Action<'_>,
+    public: Public,
+) -> Result<Permit, Denial> {
     let origins = &policy.cors_origins;
     // An administrator can change the list, and the console must reach every bucket.
     let is_restricted = !origins.is_empty() && !matches!(caller, Caller::Admin);
@@ -88,7 +113,10 @@ pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Re
     let is_public = policy.public_read && action.verb == Verb::Read
         || policy.acl.verbs().contains(&action.verb)
         || policy.is_public_by_pattern(action);
-    let permit = if is_in_scope || is_public { Permit::default() } else { by_rules(policy, caller, action)? };
+    let permit = match is_in_scope || is_public && public == Public::Counts {
+        true => Permit::default(),
+        false => by_rules(policy, caller, action, public)?,
+    };
     if matches!(caller, Caller::Link(link) if action.verb != Verb::Share && link.delegation.verbs.contains(&Verb::Share))
     {
         let share = decide(policy, caller, &Action { verb: Verb::Share, ..*action })?;
@@ -110,8 +138,14 @@ pub fn decide_image(policy: &BucketPolicy, caller: &Caller, image: &ImageOptions
     }
 }
 
-fn by_rules(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
-    let own = best_rule(policy, action, |rule| rule.covers(caller, action.key).ok());
+fn by_rules(
+    policy: &BucketPolicy,
+    caller: &Caller,
+    action: &Action<'_>,
+    public: Public,
+) -> Result<Permit, Denial> {
+    let counts = |rule: &Rule| public == Public::Counts || rule.issuer.is_some();
+    let own = best_rule(policy, action, |rule| rule.covers(caller, action.key).ok().filter(|_| counts(rule)));
     let is_needed = !own.is_ok_and(|permit| !permit.is_own_only);
     let lent = match caller.grant().filter(|grant| is_needed && grant.spans(action) && grant.stands(policy)) {
         None => return own,
@@ -121,7 +155,7 @@ fn by_rules(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Resu
             return own.map_err(|_| Denial::Website);
         }
         Some(Delegation { rules: None, .. }) => Ok(Permit::default()),
-        Some(grant) => best_rule(policy, action, |rule| grant.lends(rule)),
+        Some(grant) => best_rule(policy, action, |rule| grant.lends(rule).filter(|_| counts(rule))),
     };
     lent.map(|permit| Permit { is_lent: true, ..permit }).or_else(|denial| own.map_err(|own| own.max(denial)))
 }

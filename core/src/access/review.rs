@@ -41,6 +41,9 @@ pub fn review(old: &BucketPolicy, new: &BucketPolicy, issuers: &[&str]) -> Revie
     if new.website.is_some() && !new.public_read && new.public.is_empty() {
         warnings.push("visitors of the website are anonymous: it needs public_read = true".to_string());
     }
+    if old.website.is_some() && new.website.is_none() && new.is_public() {
+        warnings.push("without [website], all files of the kept releases are public: delete releases/ if they must not be".to_string());
+    }
     // Supabase's and Auth0's, and Clerk's.
     for name in
         new.grants.names().filter(|name| name.contains("user_metadata") || name.contains("unsafe_metadata"))
@@ -81,6 +84,7 @@ pub fn loosens(old: &BucketPolicy, new: &BucketPolicy) -> bool {
         || adds(old.acl.verbs(), new.acl.verbs())
         || adds(&old.rules, &new.rules)
         || new.website.is_some() && old.website.is_none()
+        || new.website.is_none() && old.website.is_some() && new.is_public()
         || adds(old.grants.email.as_slice(), new.grants.email.as_slice())
         || adds(&old.grants.groups, &new.grants.groups)
         || !old.cors_origins.is_empty()

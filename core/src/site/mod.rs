@@ -1,13 +1,21 @@
 //! Static websites: which object answers a path, and which releases a bucket keeps.
 
+mod assets;
+mod headers;
+mod pattern;
+mod redirects;
 mod releases;
 mod request;
+mod rules;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub use assets::{is_asset, is_compressed, is_hashed, sniffed_type};
+pub use redirects::{Matches, Outcome};
 pub use releases::{CURRENT, CURRENT_CACHED_MS, FOLDER, Release, Releases};
-pub use request::{Answer, Candidate, Request, is_compressed, is_hashed};
+pub use request::{Answer, Candidate, Request};
+pub use rules::{BadLine, RULE_FILE_BYTES_MAX, RULE_FILES, Rules};
 
 /// A bucket's `[website]`.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -69,6 +69,17 @@ impl Releases {
         key.strip_prefix(FOLDER).and_then(|rest| number_in(rest.split(['/', '.']).next()?)).is_some()
     }
 
+    /// Whether a key is a release's file that visitors get only at the site's domain, and only while the release is live.
+    pub fn is_withheld(key: &str) -> bool {
+        let path = key.strip_prefix(FOLDER).and_then(|rest| Some(rest.split_once('/')?.1));
+        Self::has_key(key) && !path.is_some_and(super::is_asset)
+    }
+
+    /// The key of one of the live release's files. Before the first deploy the bucket's root is live.
+    pub fn live_key(&self, path: &str) -> String {
+        self.releases.first().map_or_else(|| path.into(), |live| format!("{FOLDER}{}/{path}", live.id))
+    }
+
     /// Whether a deploy has made this folder, and nothing needs it.
     pub fn is_garbage(&self, folder: &str) -> bool {
         let id = folder.trim_start_matches(FOLDER).trim_end_matches('/').trim_end_matches(".gz");

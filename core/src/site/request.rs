@@ -3,19 +3,21 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{CURRENT, FOLDER, Releases, Website};
+use super::assets::{extension, is_asset, is_code, is_compressed};
+use super::{CURRENT, FOLDER, RULE_FILES, Releases, Website};
 
 /// The releases that are searched for an asset, which a page in an open tab may still need.
 const SEARCHED_MAX: usize = 5;
-const CODE: [&str; 4] = ["js", "mjs", "css", "wasm"];
-const TEXT: [&str; 12] =
-    ["html", "htm", "json", "map", "svg", "txt", "xml", "md", "csv", "yaml", "webmanifest", "ttf"];
 
 /// What matters of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
+    /// The site's domain that it names, in lower case.
+    pub host: &'a str,
     /// Decoded, without its first slash.
     pub path: &'a str,
+    /// As it came, without its question mark.
+    pub query: &'a str,
     /// Whether the browser will show it as a page. `None`: it does not say.
     pub is_navigation: Option<bool>,
     /// It takes gzip.
@@ -25,12 +27,14 @@ pub struct Request<'a> {
 /// What an object means if it exists.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Answer {
-    /// It is the response.
+    /// It is the path's own file.
     File,
     /// The path is a folder, and needs its final slash for relative links to work.
     Folder,
-    /// It is the body of a 404.
-    NotFound,
+    /// The path is a page, and must lose its final slash for relative links to work.
+    Page,
+    /// It stands in for the path, with this status.
+    Substitute(u16),
 }
 
 /// One object to try.
@@ -46,36 +50,52 @@ impl Request<'_> {
     pub fn exact(&self, site: &Website, releases: &Releases) -> Vec<Candidate> {
         let file = |name: &[&str], answer| self.forms(releases, 0, &name.concat(), answer);
         if self.path.is_empty() || self.path.ends_with('/') {
-            return file(&[self.path, &site.index], Answer::File).collect();
+            let page = self.path.strip_suffix('/').map(|page| file(&[page, ".html"], Answer::Page));
+            return file(&[self.path, &site.index], Answer::File).chain(page.into_iter().flatten()).collect();
         }
-        let pages = (self.may_be_page() || self.is_navigation == Some(true)).then(|| {
+        let pages = (!is_code(self.path) || self.is_page()).then(|| {
             file(&[self.path, ".html"], Answer::File)
                 .chain(file(&[self.path, "/", &site.index], Answer::Folder))
         });
         file(&[self.path], Answer::File).chain(pages.into_iter().flatten()).collect()
     }
 
-    /// What stands in for those. `releases` must have been read after the request came: another node may have served a newer page.
+    /// The asset in earlier releases. `releases` must have been read after the request came: another node may have served a newer
+    /// page. Other files end with their release, so that a deploy withdraws them.
+    pub fn earlier(&self, releases: &Releases) -> Vec<Candidate> {
+        if self.is_page() || !is_asset(self.path) {
+            return Vec::new();
+        }
+        (1..SEARCHED_MAX).flat_map(|nth| self.forms(releases, nth, self.path, Answer::File)).collect()
+    }
+
+    /// The live release's files for the `path` that a rule rewrites this request to.
+    pub fn rewritten(&self, site: &Website, releases: &Releases, path: &str, status: u16) -> Vec<Candidate> {
+        let found = Request { path, ..*self }.exact(site, releases);
+        found.into_iter().map(|found| Candidate { answer: Answer::Substitute(status), ..found }).collect()
+    }
+
+    /// What stands in for a missing file: the fallback for a page, and then the page that says so.
     pub fn substitutes(&self, site: &Website, releases: &Releases) -> Vec<Candidate> {
-        let is_html = matches!(extension(self.path), "" | "html" | "htm");
-        let is_page = self.may_be_page() && self.is_navigation.unwrap_or(is_html);
-        let earlier = (1..SEARCHED_MAX)
-            .take_while(|_| !is_page)
-            .flat_map(|nth| self.forms(releases, nth, self.path, Answer::File));
-        let fallback = site
-            .fallback
-            .iter()
-            .filter(|_| is_page)
-            .flat_map(|page| self.forms(releases, 0, page, Answer::File));
-        earlier
-            .chain(fallback)
-            .chain(self.forms(releases, 0, site.not_found.as_deref().unwrap_or("404.html"), Answer::NotFound))
+        let fallback = site.fallback.iter().filter(|_| self.is_page());
+        let fallback = fallback.flat_map(|page| self.forms(releases, 0, page, Answer::Substitute(200)));
+        fallback.chain(self.not_found(site, releases)).collect()
+    }
+
+    /// The page that says that a file is missing.
+    pub fn not_found(&self, site: &Website, releases: &Releases) -> Vec<Candidate> {
+        self.forms(releases, 0, site.not_found.as_deref().unwrap_or("404.html"), Answer::Substitute(404))
             .collect()
     }
 
-    /// A missing script is never answered with a page.
-    fn may_be_page(&self) -> bool {
-        !CODE.contains(&extension(self.path))
+    /// Whether the path itself is that of a page. A page that stands in for another kind of file must not be cached as that.
+    pub fn names_page(&self) -> bool {
+        matches!(extension(self.path), "" | "html" | "htm")
+    }
+
+    /// Whether a page is wanted.
+    pub(super) fn is_page(&self) -> bool {
+        self.is_navigation.unwrap_or(self.names_page())
     }
 
     /// The bucket's root counts as the release before the first.
@@ -89,6 +109,7 @@ impl Request<'_> {
         let is_own =
             (path == CURRENT || path.starts_with(FOLDER)) && (pending.is_some() || !releases.is_empty());
         let keys = match releases.get(nth) {
+            _ if RULE_FILES.contains(&path) => [None, None],
             Some(release) => {
                 let key = |form| [FOLDER, &release.id, form, path].concat();
                 [(self.takes_gzip && is_compressed(path)).then(|| key(".gz/")), Some(key("/"))]
@@ -96,61 +117,5 @@ impl Request<'_> {
             None => [None, (nth == releases.len() && nth <= 1 && !is_own).then(|| path.into())],
         };
         keys.into_iter().flatten().map(move |key| Candidate { key, answer })
-    }
-}
-
-/// Whether a deploy also stores the file with gzip.
-pub fn is_compressed(path: &str) -> bool {
-    CODE.contains(&extension(path)) || TEXT.contains(&extension(path))
-}
-
-/// Whether a bundler has put a hash of the contents into this name. A wrong yes is cached for a year, so in doubt it says no.
-pub fn is_hashed(path: &str) -> bool {
-    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-    let has = |text: &str, kind: fn(&u8) -> bool| text.as_bytes().iter().any(kind);
-    // webpack's and Parcel's.
-    let is_hex = |part: &str| {
-        part.len() >= 8
-            && part.bytes().all(|byte| byte.is_ascii_hexdigit())
-            && has(part, u8::is_ascii_digit)
-            && has(part, u8::is_ascii_lowercase)
-    };
-    // Vite's and esbuild's.
-    let is_base64 = |hash: &str| {
-        let is_mixed = hash.get(1..).is_some_and(|rest| has(rest, u8::is_ascii_uppercase));
-        is_mixed && !hash.contains('.') && (has(hash, u8::is_ascii_digit) || CODE.contains(&extension(path)))
-    };
-    let mut eights =
-        name.match_indices(['.', '-']).filter_map(|(at, _)| name.get(at + 1..at + 10)?.strip_suffix('.'));
-    // People name documents.
-    !matches!(extension(path), "" | "html" | "htm" | "pdf" | "csv" | "zip" | "docx" | "xlsx")
-        && (["_next/static/", "_app/immutable/"].iter().any(|folder| path.contains(folder))
-            || name.rsplit(['.', '-']).take(name.matches(['.', '-']).count()).any(is_hex)
-            || folder.split('/').any(|folder| ["assets", "_astro"].contains(&folder))
-                && eights.any(is_base64))
-}
-
-fn extension(path: &str) -> &str {
-    path.rsplit_once('.')
-        .map(|(_, extension)| extension)
-        .filter(|extension| !extension.contains('/'))
-        .unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_bundlers_names_count_as_hashed() {
-        for path in
-            "assets/index-BHh_Wo17.js assets/a.md.DoG-IKde.lean.js static/main.3f2a9c1b.css _next/static/x.js"
-                .split(' ')
-        {
-            assert!(is_hashed(path), "{path}");
-        }
-        for path in "app.js assets/prices-2027Q1v2.pdf assets/logo-original.png assets/Inter-SemiBold.woff2 a-20240101.jpg a.3f2a9c1b.html assets/é-ééééé.js".split(' ') {
-            assert!(!is_hashed(path), "{path}");
-        }
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_core::access::{
-    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, decide, decide_image, depends_on_acl,
-    restrict, restricting_limit,
+    Action, Caller, Denial, ImageDenial, Permit, TokenBucket, Verb, decide, decide_image, decide_visit,
+    depends_on_acl, restrict, restricting_limit,
 };
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
@@ -191,6 +191,13 @@ impl Authorizer {
         context
     }
 
+    /// The same caller, for whom a website reads its files. The bucket's `cors_origins` need not list the site itself.
+    pub fn for_site_visit(&self, context: &RequestContext) -> RequestContext {
+        let mut context = self.for_any_page(context);
+        context.principal.visits_site = true;
+        context
+    }
+
     /// Errors unless the caller has one of `verbs` on the key whoever owns it, or on the whole prefix for a listing.
     pub async fn check(
         &self,
@@ -304,6 +311,7 @@ impl Authorizer {
             content_type: None,
             origin: context.principal.origin.as_deref(),
         };
+        let decide = if context.principal.visits_site { decide_visit } else { decide };
         let decisions = verbs.iter().map(|&verb| {
             decide(settings.policy(action.bucket), self.caller(context), &Action { verb, ..action })
         });
@@ -589,6 +597,7 @@ pub fn refusal(caller: &Caller, action: &Action<'_>, denial: Denial) -> Error {
         (Denial::NoGrant, Caller::Link(_)) => {
             (Code::Forbidden, format!("this signed URL may not {verb} {name}"))
         }
+        (Denial::NoGrant, Caller::Monitor) => (Code::Forbidden, format!("a monitor may not {verb} {name}")),
         (Denial::NoGrant, _) => (Code::Forbidden, format!("this access key may not {verb} {name}")),
     };
     let error = Error::owned(code, message);

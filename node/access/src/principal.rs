@@ -38,6 +38,8 @@ pub struct Principal {
     is_mirror: bool,
     /// What its reads are for. Only `Picture` sets any, and it never hands out the source.
     pub(crate) image: ImageOptions,
+    /// A website has chosen the keys that it reads.
+    pub(crate) visits_site: bool,
     standing: Standing,
     /// It is a key that acts as an administrator.
     pub(crate) deputy: Option<Deputy>,

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use holdfast_core::error::Error;
-use holdfast_core::site::{Answer, Request, is_domain, is_hashed};
+use holdfast_core::record::Object;
+use holdfast_core::site::{Answer, Request, is_domain, is_hashed, sniffed_type};
 use http::header::{
-    ACCEPT, ACCEPT_ENCODING, ALLOW, CACHE_CONTROL, ETAG, HOST, IF_MATCH, IF_NONE_MATCH, LOCATION, RANGE,
-    VARY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, ACCEPT_ENCODING, ALLOW, CACHE_CONTROL, CONTENT_TYPE, ETAG, HOST, IF_MATCH, IF_NONE_MATCH,
+    LOCATION, RANGE, VARY, X_CONTENT_TYPE_OPTIONS,
 };
-use http::{HeaderValue, Method, Response, StatusCode, request};
-use node_objects::{Charge, ObjectApi, Site};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, Uri, request};
+use node_objects::{Charge, Found, ObjectApi, Opened, Site, SiteReply};
 use percent_encoding::percent_decode_str;
 use tonic::body::Body;
 
@@ -20,11 +21,20 @@ use crate::negotiation::lists;
 use crate::read::{content_headers, contents, hex, wanted_spans};
 use crate::reply::{self, ascii};
 
+/// What a response's cache headers may come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Caching {
+    /// `_headers` overrides the node's choice.
+    ByPath,
+    /// A page stands in for a missing one. `_headers` counts, unless it would keep that page for good.
+    StandIn,
+    /// The response is not what its path names, such as a 404 under `/assets/*`, so that path's lifetime must not apply.
+    Own,
+}
+
 /// The request's host, if a site can have that.
 pub fn domain_of<B>(request: &http::Request<B>) -> Option<String> {
-    let host =
-        request.uri().host().or_else(|| request.headers().get(HOST)?.to_str().ok()?.split(':').next())?;
-    Some(host.trim_end_matches('.')).filter(|host| is_domain(host)).map(str::to_ascii_lowercase)
+    domain_in(request.uri(), request.headers())
 }
 
 /// `charge` has [`crate::read::OBJECT_BYTES`] reserved.
@@ -34,52 +44,91 @@ pub async fn answer(
     parts: &request::Parts,
     charge: &Arc<Charge>,
 ) -> Result<Response<Body>, Error> {
-    let (headers, is_head) = (&parts.headers, parts.method == Method::HEAD);
-    if parts.method != Method::GET && !is_head {
+    if !matches!(parts.method, Method::GET | Method::HEAD) {
         let mut response = reply::text(StatusCode::METHOD_NOT_ALLOWED, "This is a static website.\n");
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return Ok(response);
     }
-    let path = &*percent_decode_str(parts.uri.path().trim_start_matches('/')).decode_utf8_lossy();
+    let headers = &parts.headers;
     let request = Request {
-        path,
+        host: &domain_in(&parts.uri, headers).unwrap_or_default(),
+        path: &percent_decode_str(parts.uri.path().trim_start_matches('/')).decode_utf8_lossy(),
+        query: parts.uri.query().unwrap_or_default(),
         is_navigation: lists(headers, &ACCEPT, "text/html")
             .then_some(true)
             .or(headers.get("sec-fetch-dest").map(|dest| dest == "document")),
         takes_gzip: lists(headers, &ACCEPT_ENCODING, "gzip") && !headers.contains_key(RANGE),
     };
-    let context = &context_of(&parts.extensions);
-    let (opened, is_found) = match api.open_site(context, site, request).await? {
-        None => return Ok(reply::text(StatusCode::NOT_FOUND, "Not found.\n")),
-        Some((_, Answer::Folder)) => return Ok(to_folder(&parts.uri)),
-        Some((opened, answer)) => (opened, answer == Answer::File),
+    let SiteReply { found, headers: of_path } =
+        api.open_site(&context_of(&parts.extensions), site, request).await?;
+    let (mut response, caching) = match found {
+        Found::Nothing => (reply::text(StatusCode::NOT_FOUND, "Not found.\n"), Caching::Own),
+        Found::Redirect { location, status } => (redirect(status_of(status), &location), Caching::Own),
+        Found::Object(_, Answer::Folder) => (to_other_slash(&parts.uri, "./", "/"), Caching::Own),
+        Found::Object(_, Answer::Page) => (to_other_slash(&parts.uri, "../", ""), Caching::Own),
+        Found::Object(opened, answer) => {
+            let response = Box::pin(file(api, parts, charge, &opened, Served { request, answer })).await?;
+            let is_served = response.status().is_success() || response.status() == StatusCode::NOT_MODIFIED;
+            let stands_in = answer != Answer::File && is_html(opened.object());
+            let caching = match (is_served, stands_in) {
+                (true, false) => Caching::ByPath,
+                (true, true) if request.names_page() => Caching::StandIn,
+                _ => Caching::Own,
+            };
+            (response, caching)
+        }
     };
+    add_headers(response.headers_mut(), of_path, caching);
+    Ok(response)
+}
+
+/// Why a file is served.
+struct Served<'a> {
+    request: Request<'a>,
+    answer: Answer,
+}
+
+async fn file(
+    api: &Arc<ObjectApi>,
+    parts: &request::Parts,
+    charge: &Arc<Charge>,
+    opened: &Opened,
+    Served { request, answer }: Served<'_>,
+) -> Result<Response<Body>, Error> {
+    let status = if let Answer::Substitute(status) = answer { status_of(status) } else { StatusCode::OK };
+    let is_found = status == StatusCode::OK;
+    let is_head = parts.method == Method::HEAD;
+    let object = opened.object();
     // The tag is the contents' hash, so it outlasts a deploy. Dates do not count: a rollback takes them back.
-    let (object, hash) = (opened.object(), hex(&opened.object().hash));
+    let hash = hex(&object.hash);
     let matches = |name, weak| {
-        Tags::parse(headers, name).map(|tags| tags.filter(|_| is_found).map(|tags| tags.matches(&hash, weak)))
+        Tags::parse(&parts.headers, name)
+            .map(|tags| tags.filter(|_| is_found).map(|tags| tags.matches(&hash, weak)))
     };
     let mut response = match is_modified(matches(&IF_MATCH, false)?, matches(&IF_NONE_MATCH, true)?, |_| None)
     {
         None => return Ok(reply::empty(StatusCode::PRECONDITION_FAILED)),
         Some(false) => reply::empty(StatusCode::NOT_MODIFIED),
         Some(true) => {
-            let spans = wanted_spans(headers, &hash).filter(|_| is_found && !is_head);
-            let mut response = contents(api, context, &opened, spans, is_head, charge).await?;
+            let spans = wanted_spans(&parts.headers, &hash).filter(|_| is_found && !is_head);
+            let mut response =
+                contents(api, &context_of(&parts.extensions), opened, spans, is_head, charge).await?;
+            let is_untyped = object.content_type == "application/octet-stream";
+            if is_untyped && let Some(sniffed) = sniffed_type(request.path, &object.body().inline_or_empty())
+            {
+                response.headers_mut().entry(CONTENT_TYPE).or_insert(HeaderValue::from_static(sniffed));
+            }
             content_headers(response.headers_mut(), object);
             response
         }
     };
     let caching = if is_found {
         response.headers_mut().insert(ETAG, ascii(["\"", &hash, "\""].concat()));
-        let is_fixed = is_hashed(path) && !object.content_type.starts_with("text/html");
-        stored(object, "cache-control").unwrap_or(HeaderValue::from_static(if is_fixed {
-            "public, max-age=31536000, immutable"
-        } else {
-            "no-cache"
-        }))
+        let is_fixed = answer == Answer::File && is_hashed(request.path) && !is_html(object);
+        let default = if is_fixed { "public, max-age=31536000, immutable" } else { "no-cache" };
+        stored(object, "cache-control").unwrap_or(HeaderValue::from_static(default))
     } else {
-        *response.status_mut() = StatusCode::NOT_FOUND;
+        *response.status_mut() = status;
         HeaderValue::from_static("no-store")
     };
     let headers = response.headers_mut();
@@ -89,15 +138,56 @@ pub async fn answer(
     Ok(response)
 }
 
-/// Relative, so that no path can name another host; and temporary, since a later release may have a page there.
-fn to_folder(uri: &http::Uri) -> Response<Body> {
-    let (name, query) =
-        (uri.path().rsplit('/').next().unwrap_or_default(), uri.query().map(|query| format!("?{query}")));
-    let mut response = reply::empty(StatusCode::FOUND);
+/// Adds what `_headers` gives the path. Its `Vary` adds to the node's, and its other headers replace the node's.
+fn add_headers(headers: &mut HeaderMap, of_path: Vec<(String, String)>, caching: Caching) {
+    let has_ranges =
+        headers.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"multipart/byteranges"));
+    for (name, value) in of_path {
+        let is_lifetime = name.ends_with("cache-control") || name == "expires";
+        let is_type = name == "content-type";
+        let is_skipped = match caching {
+            Caching::ByPath => false,
+            Caching::StandIn => is_lifetime && value.contains("immutable"),
+            Caching::Own => is_lifetime || is_type || name == "content-disposition",
+        };
+        if is_skipped || is_type && has_ranges {
+            continue;
+        }
+        let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) else {
+            continue;
+        };
+        if name == VARY || name == http::header::SET_COOKIE {
+            headers.append(name, value);
+        } else {
+            headers.insert(name, value);
+        }
+    }
+}
+
+/// Relative, so that no path can name another host; and temporary, since a later release may have another file there.
+fn to_other_slash(uri: &Uri, before: &str, after: &str) -> Response<Body> {
+    let name = uri.path().trim_end_matches('/').rsplit('/').next().unwrap_or_default();
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    redirect(StatusCode::FOUND, &format!("{before}{name}{after}{query}"))
+}
+
+/// Browsers would keep a permanent redirect for good, also after the rule is removed.
+fn redirect(status: StatusCode, location: &str) -> Response<Body> {
+    let mut response = reply::empty(status);
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    response.headers_mut().extend(
-        HeaderValue::from_str(&format!("./{name}/{}", query.unwrap_or_default()))
-            .map(|value| (LOCATION, value)),
-    );
+    response.headers_mut().extend(HeaderValue::from_str(location).map(|value| (LOCATION, value)));
     response
+}
+
+fn domain_in(uri: &Uri, headers: &HeaderMap) -> Option<String> {
+    let host = uri.host().or_else(|| headers.get(HOST)?.to_str().ok()?.split(':').next())?;
+    Some(host.trim_end_matches('.')).filter(|host| is_domain(host)).map(str::to_ascii_lowercase)
+}
+
+fn is_html(object: &Object) -> bool {
+    object.content_type.starts_with("text/html")
+}
+
+fn status_of(number: u16) -> StatusCode {
+    StatusCode::from_u16(number).expect("the rules have only known statuses")
 }

@@ -73,6 +73,7 @@ pub use node_settings::public_config::with_website;
 pub use node_settings::undo_config::{UndoEdit, YEAR_MS};
 pub use node_storage::{LargeBody, Proved};
 pub use object_api::ObjectApi;
+pub use object_api::sites::{Found, SiteReply};
 pub use opened::Opened;
 pub use page_bytes::shorten_page;
 pub use resources::{Caches, Resources};

@@ -6,7 +6,8 @@ mod find;
 mod hooks;
 mod reads;
 mod released;
-mod sites;
+mod site_contents;
+pub(crate) mod sites;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

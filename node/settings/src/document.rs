@@ -7,7 +7,7 @@ use holdfast_core::access::{BucketPolicy, Verb};
 use holdfast_core::error::{Error, Invalid};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::mirror::merge::Base;
-use holdfast_core::site::{Releases, Website};
+use holdfast_core::site::{Releases, Rules, Website};
 use holdfast_core::term::Version;
 use node_backend::writer::WritePolicy;
 use serde::{Deserialize, Serialize};
@@ -133,8 +133,20 @@ pub fn parse_verbs(names: &[String]) -> Result<Vec<Verb>, Invalid> {
 pub struct Site {
     pub bucket: String,
     pub settings: Website,
-    /// This node's copy of its object `current`, and when the read of that began.
-    pub releases: parking_lot::Mutex<Option<(tokio::time::Instant, Arc<Releases>)>>,
+    /// This node's copy of what the site serves.
+    pub contents: parking_lot::Mutex<Option<Arc<SiteContents>>>,
+}
+
+/// A site's releases and the live one's rules, as a node has read them.
+pub struct SiteContents {
+    /// When the read of `releases` began.
+    pub read_at: tokio::time::Instant,
+    pub releases: Releases,
+    pub rules: Arc<Rules>,
+    /// When the read of the rules began. `rules_read_at <= read_at`.
+    pub rules_read_at: tokio::time::Instant,
+    /// The hashes of the files that the rules were parsed from. `None`: there is no such file.
+    pub rule_hashes: [Option<[u8; 32]>; 2],
 }
 
 /// One version of the settings.
@@ -191,7 +203,7 @@ impl Snapshot {
             Some(Arc::new(Site {
                 bucket: name.clone(),
                 settings: policy.website.clone()?,
-                releases: Default::default(),
+                contents: Default::default(),
             }))
         });
         let sites = sites

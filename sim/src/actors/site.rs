@@ -49,7 +49,7 @@ impl Site {
     /// A page names its assets, and each asset holds its own name.
     async fn publish(&self, client: &Client, build: u64, rolls_back: bool) -> Result<(), Error> {
         let mut deployer = Deployer::read(client, BUCKET).await?;
-        let assets = [format!("{build}.js"), format!("shared-{}.png", build % 2)];
+        let assets = [format!("{build}.js"), format!("assets/shared.3f2a9c1{}.png", build % 2)];
         let bodies = BTreeMap::from_iter(
             assets
                 .iter()

@@ -6,18 +6,46 @@ use std::time::Duration;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::ObjectName;
 use holdfast_core::limit::Period;
-use holdfast_core::site::{Answer, CURRENT, CURRENT_CACHED_MS, Candidate, Releases, Request};
+use holdfast_core::site::{Answer, Candidate, Outcome, Request};
 use node_access::context::RequestContext;
-use node_backend::request::object_of;
-use node_settings::document::Site;
+use node_settings::document::{Site, SiteContents};
 use tokio::time::{Instant, timeout};
 
 use super::ObjectApi;
+use super::site_contents::ContentsReader;
 use crate::opened::Opened;
 
 /// Below the timeout of a read of the settings, so that requests do not wait during an outage.
 const ROUTING_WAIT_MAX: Duration = Duration::from_millis(1500);
 const DOMAINS_EVERY: Period = Period::of_seconds("reading of domains", 60, 5);
+
+/// A site's answer to one request.
+pub struct SiteReply {
+    /// What is sent.
+    pub found: Found,
+    /// The headers that the release's `_headers` gives the path.
+    pub headers: Vec<(String, String)>,
+}
+
+/// What a site has for a path.
+#[allow(missing_docs, reason = "the variants describe their fields")]
+pub enum Found {
+    /// An object, and what it means.
+    Object(Box<Opened>, Answer),
+    /// A rule sends the visitor to `location`, which is visible ASCII.
+    Redirect { location: String, status: u16 },
+    /// The site has no such file, and no page that says so.
+    Nothing,
+}
+
+/// Looks up one request in one state of its site.
+struct Lookup<'a> {
+    api: &'a Arc<ObjectApi>,
+    context: &'a RequestContext,
+    site: &'a Site,
+    contents: &'a SiteContents,
+    request: Request<'a>,
+}
 
 impl ObjectApi {
     /// By the cached settings. A node's name stays the node's, also if it joined after the site.
@@ -59,68 +87,88 @@ impl ObjectApi {
         }
     }
 
-    /// `None`: it has no such file, and no page that says so.
+    /// Answers a visitor.
     pub async fn open_site(
         self: &Arc<Self>,
         context: &RequestContext,
         site: &Site,
         request: Request<'_>,
-    ) -> Result<Option<(Opened, Answer)>, Error> {
+    ) -> Result<SiteReply, Error> {
         if self.settings.last_known().document.is_standby(&site.bucket) {
             return Err(Error::new(
                 Code::Unauthenticated,
                 "this website is a mirror's standby until its promotion",
             ));
         }
-        // The bucket's `cors_origins` need not list the site itself.
-        let context = &self.authorizer.for_any_page(context);
-        let cached = site
-            .releases
-            .lock()
-            .clone()
-            .filter(|(at, _)| at.elapsed() < Duration::from_millis(CURRENT_CACHED_MS));
-        if let Some((_, cached)) = &cached
-            && let found @ Some(_) =
-                self.open_first(context, site, request.exact(&site.settings, cached)).await?
-        {
-            return Ok(found);
+        let context = &self.authorizer.for_site_visit(context);
+        let reader = ContentsReader { backend: &*self.backend, site, deadline: context.deadline };
+        let cached = reader.cached();
+        if let Some(contents) = &cached {
+            let lookup = Lookup { api: self, context, site, contents, request };
+            if let Some(found) = lookup.live().await? {
+                return Ok(lookup.reply(found));
+            }
         }
-        let releases = Box::pin(self.read_releases(context, site)).await?;
-        let is_new = cached.is_none_or(|(_, cached)| cached != releases);
-        let exact = if is_new { request.exact(&site.settings, &releases) } else { Vec::new() };
-        self.open_first(context, site, [exact, request.substitutes(&site.settings, &releases)].concat()).await
+        let contents = &Box::pin(reader.read()).await?;
+        let lookup = Lookup { api: self, context, site, contents, request };
+        let is_new = cached.is_none_or(|cached| cached.releases != contents.releases);
+        if is_new && let Some(found) = Box::pin(lookup.live()).await? {
+            return Ok(lookup.reply(found));
+        }
+        Ok(lookup.reply(Box::pin(lookup.missing()).await?))
+    }
+}
+
+impl Lookup<'_> {
+    /// The live release's file, or what a forced rule puts in its place. `None`: there is neither.
+    async fn live(&self) -> Result<Option<Found>, Error> {
+        let matches = self.contents.rules.redirects(&self.request);
+        let exact = || self.open_first(self.request.exact(&self.site.settings, &self.contents.releases));
+        let Some(forced) = matches.if_present else { return exact().await };
+        if matches.if_missing.as_ref() != Some(&forced) && Box::pin(exact()).await?.is_none() {
+            return Ok(None);
+        }
+        Box::pin(self.follow(forced)).await.map(Some)
     }
 
-    async fn read_releases(&self, context: &RequestContext, site: &Site) -> Result<Arc<Releases>, Error> {
-        let began = Instant::now();
-        let releases = match self.backend.get(ObjectName::new(&site.bucket, CURRENT)?, context.deadline).await
-        {
-            Err(error) if error.code == Code::NotFound => Arc::default(),
-            // A site at the bucket's root may have a file of this name.
-            record => Arc::<Releases>::new(
-                serde_json::from_slice(&object_of(&record?)?.body().inline_or_empty()).unwrap_or_default(),
-            ),
-        };
-        let mut cached = site.releases.lock();
-        if cached.as_ref().is_none_or(|(at, _)| *at <= began) {
-            *cached = Some((began, releases.clone()));
+    /// The answer for a path that the live release lacks.
+    async fn missing(&self) -> Result<Found, Error> {
+        let releases = &self.contents.releases;
+        if let Some(asset) = self.open_first(self.request.earlier(releases)).await? {
+            return Ok(asset);
         }
-        Ok(releases)
+        if let Some(outcome) = self.contents.rules.redirects(&self.request).if_missing {
+            return self.follow(outcome).await;
+        }
+        let substitute = self.open_first(self.request.substitutes(&self.site.settings, releases)).await?;
+        Ok(substitute.unwrap_or(Found::Nothing))
     }
 
-    async fn open_first(
-        self: &Arc<Self>,
-        context: &RequestContext,
-        site: &Site,
-        candidates: Vec<Candidate>,
-    ) -> Result<Option<(Opened, Answer)>, Error> {
+    async fn follow(&self, outcome: Outcome) -> Result<Found, Error> {
+        let settings = &self.site.settings;
+        let releases = &self.contents.releases;
+        match outcome {
+            Outcome::Redirect { location, status } => Ok(Found::Redirect { location, status }),
+            Outcome::Rewrite { path, status } => {
+                let mut candidates = self.request.rewritten(settings, releases, &path, status);
+                candidates.extend(self.request.not_found(settings, releases));
+                Ok(self.open_first(candidates).await?.unwrap_or(Found::Nothing))
+            }
+        }
+    }
+
+    async fn open_first(&self, candidates: Vec<Candidate>) -> Result<Option<Found>, Error> {
         for Candidate { key, answer } in candidates {
-            let Ok(name) = ObjectName::new(&site.bucket, &key) else { continue };
-            match self.open(context, name).await {
+            let Ok(name) = ObjectName::new(&self.site.bucket, &key) else { continue };
+            match self.api.open(self.context, name).await {
                 Err(error) if error.code == Code::NotFound => {}
-                opened => return Ok(Some((opened?, answer))),
+                opened => return Ok(Some(Found::Object(Box::new(opened?), answer))),
             }
         }
         Ok(None)
+    }
+
+    fn reply(&self, found: Found) -> SiteReply {
+        SiteReply { found, headers: self.contents.rules.headers(&self.request) }
     }
 }
