@@ -16,6 +16,11 @@ use crate::queue::Timeout;
 use crate::{tasks, wire};
 
 impl Client {
+    /// The feature level that all of the cluster's nodes support now. It needs no token.
+    pub async fn feature_level(&self) -> Result<u32, Error> {
+        Ok(self.learn_topology(self.timeout_or(None)).await?.number())
+    }
+
     /// Asks any node for the topology now.
     pub(crate) async fn learn_topology(&self, timeout: Timeout) -> Result<FeatureLevel, Error> {
         let send = |mut attempt: Attempt| async move {

@@ -219,7 +219,7 @@ pub enum ClientCommand {
     /// Send a signed request to your app whenever an object changes
     #[command(subcommand)]
     Hook(hook::HookCommand),
-    /// Publish a folder as a website, list its releases, and roll back
+    /// Publish a folder as a website, and list, roll back or drop its releases
     #[command(subcommand)]
     Site(site::SiteCommand),
 }

@@ -12,10 +12,15 @@ use holdfast::{Client, Code, Condition, Entry, Error, ListOptions, ObjectInfo, P
 use holdfast_core::error::Error as Cause;
 use holdfast_core::site::{CURRENT, CURRENT_CACHED_MS, FOLDER, Release, Releases, is_compressed};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::time::{Instant, sleep};
 
 const FILES_MAX: usize = 16;
 /// A file is compressed in memory.
 const COMPRESSED_BYTES_MAX: u64 = 32 << 20;
+
+/// A node frees the space of deleted files within seconds.
+const SPACE_WAIT_MAX: Duration = Duration::from_secs(60);
+const SPACE_POLL: Duration = Duration::from_millis(500);
 
 /// The BLAKE3 and the size of each path.
 pub type Files = BTreeMap<String, ([u8; 32], u64)>;
@@ -77,6 +82,7 @@ impl<'a> Deployer<'a> {
         self.prune().await?;
         let mut stores = stream::FuturesUnordered::new();
         let stored = async {
+            self.client.put(self.bucket, &claim_key(&id), "", PutOptions::default()).await?;
             for (path, file) in files {
                 if stores.len() == FILES_MAX {
                     stores.try_next().await?;
@@ -87,11 +93,15 @@ impl<'a> Deployer<'a> {
         };
         if let Err(error) = stored.await {
             // On a full disk, the next deploy could not even begin.
-            if matches!(error.code(), Code::DiskFull | Code::QuotaExceeded) {
+            if is_full(&error) {
                 stores.count().await;
                 drop(self.delete(&format!("{FOLDER}{id}")).await);
             }
             return Err(error);
+        }
+        if !self.claim(&id).await? {
+            let message = "another deploy has deleted this one's files to make room";
+            return Err(Cause::new(Code::ConditionFailed(None), message).into());
         }
         Ok(Release {
             id: id.clone(),
@@ -105,8 +115,46 @@ impl<'a> Deployer<'a> {
     pub async fn publish(&mut self, release: Release, keep: usize) -> Result<(), Error> {
         self.releases.publish(release, keep);
         self.swap().await?;
-        tokio::time::sleep(Duration::from_millis(CURRENT_CACHED_MS)).await;
+        sleep(Duration::from_millis(CURRENT_CACHED_MS)).await;
         Ok(())
+    }
+
+    /// Forgets kept releases, and returns once no node serves their assets. [`Self::prune`] then deletes their files.
+    pub async fn forget(&mut self, numbers: &[u64]) -> Result<(), Error> {
+        let live = self
+            .releases
+            .releases
+            .first()
+            .cloned()
+            .ok_or_else(|| invalid("the site has no release".to_owned()))?;
+        let is_dropped = |release: &mut Release| numbers.contains(&release.number());
+        let dropped = Vec::from_iter(self.releases.releases.extract_if(1.., is_dropped));
+        match self.publish(live, usize::MAX).await {
+            Err(error) if is_full(&error) => {}
+            published => return published,
+        }
+        // The files must go first. A rollback refuses a release that lacks any.
+        for release in dropped {
+            self.delete(&format!("{FOLDER}{}", release.id)).await?;
+        }
+        self.swap_once_there_is_space().await
+    }
+
+    /// Deletes what killed deploys have left, on a disk too full to begin another. Answers whether there was anything, once the
+    /// space is free. This deployer is then as if it had just been read.
+    pub async fn free_space(&mut self) -> Result<bool, Error> {
+        *self = Self::read(self.client, self.bucket).await?;
+        let mut has_deleted = !self.prune().await?.is_empty();
+        if let Some(id) = self.releases.pending.take()
+            && self.claim(&id).await?
+        {
+            self.delete(&format!("{FOLDER}{id}")).await?;
+            has_deleted = true;
+        }
+        if has_deleted {
+            self.swap_once_there_is_space().await?;
+        }
+        Ok(has_deleted)
     }
 
     /// Deletes the releases that are no longer kept, and what failed deploys have left. Answers their folders.
@@ -127,7 +175,19 @@ impl<'a> Deployer<'a> {
         Ok(garbage)
     }
 
+    /// Takes a pending release, either to publish it or to delete it. Only one caller can, and a full disk allows it.
+    async fn claim(&self, id: &str) -> Result<bool, Error> {
+        Ok(self.client.delete(self.bucket, &claim_key(id), Default::default()).await?.found)
+    }
+
+    /// Deletes the files under a prefix, and the unfinished uploads too if the caller is an administrator.
     async fn delete(&self, prefix: &str) -> Result<(), Error> {
+        if let Ok(unfinished) = self.client.unfinished_uploads(self.bucket, prefix).await {
+            // Any that stay expire by themselves.
+            drop(
+                try_join_all(unfinished.uploads.iter().map(|upload| self.client.abort_upload(upload))).await,
+            );
+        }
         for some in self.list(prefix, "").await?.chunks(4 * FILES_MAX) {
             try_join_all(
                 some.iter().map(|file| self.client.delete(self.bucket, file.name(), Default::default())),
@@ -135,6 +195,16 @@ impl<'a> Deployer<'a> {
             .await?;
         }
         Ok(())
+    }
+
+    async fn swap_once_there_is_space(&mut self) -> Result<(), Error> {
+        let until = Instant::now() + SPACE_WAIT_MAX;
+        loop {
+            match self.swap().await {
+                Err(error) if is_full(&error) && Instant::now() < until => sleep(SPACE_POLL).await,
+                swapped => return swapped.map(drop),
+            }
+        }
     }
 
     async fn swap(&mut self) -> Result<ObjectInfo, Error> {
@@ -208,6 +278,16 @@ impl<'a> Deployer<'a> {
         };
         self.client.list(self.bucket, options)?.entries().try_collect().await
     }
+}
+
+/// Whether a write was refused for lack of space.
+pub fn is_full(error: &Error) -> bool {
+    matches!(error.code(), Code::DiskFull | Code::QuotaExceeded)
+}
+
+/// The object whose delete claims a pending release. No request for a site's file leads to it.
+fn claim_key(id: &str) -> String {
+    format!("{FOLDER}{id}.gz/.pending")
 }
 
 fn invalid(message: String) -> Error {

@@ -6,13 +6,15 @@ use clap::Args;
 use futures_util::TryStreamExt as _;
 use holdfast::{Ambient as _, Client, Code, SystemAmbient};
 use holdfast_core::access::review;
-use holdfast_core::site::{CURRENT, FOLDER, Release, Website, is_hashed};
+use holdfast_core::feature_level::FeatureLevel;
+use holdfast_core::site::{CURRENT, FOLDER, RULE_FILES, Release, Website, is_hashed};
 use indicatif::HumanBytes;
 use node_objects::{parse_bucket_config, with_website};
-use node_site::{Deployer, Files, Open};
+use node_site::{Deployer, Files, Open, is_full};
 use serde_json::json;
 
-use super::{Site, failure, folder};
+use super::folder::{self, Hidden};
+use super::{Site, failure};
 use crate::failure::Failure;
 use crate::output::report;
 
@@ -23,7 +25,7 @@ pub struct Deploy {
     folder: PathBuf,
     #[command(flatten)]
     site: Site,
-    /// Serve it under these names from now on. Needs an admin key [default: the present ones; at first BUCKET.localhost, or
+    /// Serve it under these names from now on, and under no other. Needs an admin key [default: the present ones; at first BUCKET.localhost, or
     /// BUCKET if that has a dot]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     domain: Vec<String>,
@@ -33,6 +35,9 @@ pub struct Deploy {
     /// The releases to keep, with this one. Older ones are deleted
     #[arg(long, value_name = "COUNT", default_value_t = 5, value_parser = clap::value_parser!(u8).range(2..=100))]
     keep: u8,
+    /// Also publish files whose names begin with a dot, except .git and .env files
+    #[arg(long)]
+    include_hidden: bool,
     /// Only print what would be published
     #[arg(long, conflicts_with = "json")]
     dry_run: bool,
@@ -40,7 +45,11 @@ pub struct Deploy {
 
 impl Deploy {
     pub(super) async fn run(&self) -> Result<(), Failure> {
-        let (files, client) = (folder::scan(&self.folder)?, self.site.connection.client()?);
+        let hidden = if self.include_hidden { Hidden::Published } else { Hidden::Skipped };
+        let files = folder::scan(&self.folder, hidden)?;
+        folder::check_rules(&self.folder, &files)?;
+        let client = self.site.connection.client()?;
+        check_level(&client, &files).await?;
         let mut deployer = Deployer::read(&client, &self.site.bucket).await?;
         let (domains, later) =
             self.configure(&client, &files, !deployer.releases.releases.is_empty()).await?;
@@ -58,7 +67,7 @@ impl Deploy {
                 .for_each(|path| report(&format!("would remove {path}\n")));
             return Ok(());
         }
-        let published = self.publish(&mut deployer, &files, &live).await;
+        let published = self.publish_making_room(&mut deployer, &files, &live).await;
         match deployer.prune().await {
             Ok(folders) => folders
                 .iter()
@@ -97,6 +106,22 @@ impl Deploy {
             )
         });
         Ok(())
+    }
+
+    /// On a disk that a killed deploy has filled, no release can begin until its files are gone.
+    async fn publish_making_room(
+        &self,
+        deployer: &mut Deployer<'_>,
+        files: &Files,
+        live: &Files,
+    ) -> Result<Release, holdfast::Error> {
+        let published = self.publish(deployer, files, live).await;
+        if !published.as_ref().is_err_and(is_full) || !deployer.free_space().await? {
+            return published;
+        }
+        eprintln!("deleted the files of an unfinished deploy");
+        let live = deployer.live_files().await?;
+        self.publish(deployer, files, &live).await
     }
 
     /// The same files make no new release, which would push an earlier one out.
@@ -170,12 +195,25 @@ impl Deploy {
             )));
         }
         let publishes = new.public_read && !old.public_read;
+        if publishes && old.rules.iter().any(|rule| rule.issuer.is_some()) {
+            return Err(Failure::usage(format!(
+                "bucket {bucket} has rules for signed-in users, and a website's bucket is public, with every file that is put \
+                 there later: use a new one, or set public_read first"
+            )));
+        }
         if publishes
             && Box::pin(client.list(bucket, Default::default())?.entries()).try_next().await?.is_some()
         {
             return Err(Failure::usage(format!(
                 "bucket {bucket} has private objects, and a website's bucket is public: use a new one, or set public_read first"
             )));
+        }
+        let old_domains = old.website.iter().flat_map(|old| &old.domains);
+        for removed in old_domains.filter(|domain| !site.domains.contains(domain)) {
+            let kept = [site.domains.join(","), removed.clone()].join(",");
+            eprintln!(
+                "warning: this deploy removes the domain {removed}, whose visitors then get the console. To keep it: --domain {kept}"
+            );
         }
         // New domains come first, so that one that is taken stops the deploy.
         let mut early = old.website.clone().unwrap_or_else(|| site.clone());
@@ -238,4 +276,13 @@ impl Deploy {
             uri.port().map(|port| format!(":{port}")).unwrap_or_default()
         )
     }
+}
+
+/// An older node would ignore `_headers` and `_redirects`, and publish them.
+async fn check_level(client: &Client, files: &Files) -> Result<(), Failure> {
+    let Some(name) = RULE_FILES.iter().find(|name| files.contains_key(**name)) else { return Ok(()) };
+    if client.feature_level().await? >= FeatureLevel::MERGE.number() {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("{name} needs feature level 5: upgrade every node first, or remove the file")))
 }

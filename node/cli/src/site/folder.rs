@@ -4,6 +4,7 @@ use std::fs::File;
 use std::path::Path;
 
 use holdfast_core::ids::ObjectKey;
+use holdfast_core::site::{RULE_FILE_BYTES_MAX, RULE_FILES, Rules};
 use node_site::Files;
 use walkdir::WalkDir;
 
@@ -13,8 +14,19 @@ const FILES_MAX: usize = 100_000;
 /// The rest of a key names the release.
 const PATH_BYTES_MAX: usize = 960;
 
-/// Without hidden files, such as `.env` and `.git`, which it names.
-pub(super) fn scan(folder: &Path) -> Result<Files, Failure> {
+/// More bad lines than this are only counted.
+const BAD_LINES_SHOWN: usize = 20;
+
+/// What becomes of files whose names begin with a dot. `.well-known` is always published.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hidden {
+    Skipped,
+    /// All are published but `.git` and `.env` files, which hold secrets.
+    Published,
+}
+
+/// The files to publish. It names the hidden ones.
+pub(super) fn scan(folder: &Path, hidden: Hidden) -> Result<Files, Failure> {
     let wrong = |path: &Path, why: &dyn std::fmt::Display| Failure::usage(format!("{path:?}: {why}"));
     let (root, mut files) =
         (folder.join(".").canonicalize().map_err(|error| wrong(folder, &error))?, Files::new());
@@ -22,10 +34,7 @@ pub(super) fn scan(folder: &Path) -> Result<Files, Failure> {
         let is_hidden = entry.depth() > 0
             && entry.file_name().as_encoded_bytes().starts_with(b".")
             && entry.file_name() != ".well-known";
-        if is_hidden {
-            eprintln!("note: {:?} is hidden, and is not published", entry.path());
-        }
-        !is_hidden
+        !is_hidden || publishes_hidden(entry.path(), hidden)
     });
     for entry in entries {
         let entry = entry.map_err(|error| match std::error::Error::source(&error) {
@@ -56,4 +65,42 @@ pub(super) fn scan(folder: &Path) -> Result<Files, Failure> {
         }
     }
     Ok(files)
+}
+
+/// Errors unless every line of the folder's `_headers` and `_redirects` can be honoured.
+pub(super) fn check_rules(folder: &Path, files: &Files) -> Result<(), Failure> {
+    let read = |name: &str| match files.get(name) {
+        None => Ok(Vec::new()),
+        Some((_, size)) if *size > RULE_FILE_BYTES_MAX => {
+            Err(Failure::usage(format!("{name} is over 1 MiB")))
+        }
+        Some(_) => {
+            std::fs::read(folder.join(name)).map_err(|error| Failure::usage(format!("{name}: {error}")))
+        }
+    };
+    let [headers, redirects] = RULE_FILES.map(read);
+    let (_, bad_lines) = Rules::parse([&headers?, &redirects?]);
+    if bad_lines.is_empty() {
+        return Ok(());
+    }
+    bad_lines.iter().take(BAD_LINES_SHOWN).for_each(|line| eprintln!("{line}"));
+    Err(Failure::usage(format!(
+        "nothing was deployed, because lines cannot be honoured: {} in all",
+        bad_lines.len()
+    )))
+}
+
+/// Decides, and says so.
+fn publishes_hidden(path: &Path, hidden: Hidden) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if name == ".git" || name.starts_with(".env") {
+        eprintln!("note: {path:?} is hidden, and is not published: it may hold secrets");
+        return false;
+    }
+    let fate = match hidden {
+        Hidden::Skipped => "is not published without --include-hidden",
+        Hidden::Published => "is published",
+    };
+    eprintln!("note: {path:?} is hidden, and {fate}");
+    hidden == Hidden::Published
 }

@@ -1,6 +1,7 @@
 //! `holdfast site`.
 
 mod deploy;
+mod drop;
 mod folder;
 
 use clap::{Args, Subcommand};
@@ -26,6 +27,9 @@ pub enum SiteCommand {
         /// Its number, from `site list` [default: the one before the live one]
         release: Option<u64>,
     },
+    /// Delete releases that are not live, with all their files
+    #[command(after_help = EXIT_CODES)]
+    Drop(drop::DropReleases),
     /// List the releases that are kept
     #[command(after_help = EXIT_CODES)]
     List(Site),
@@ -47,6 +51,7 @@ impl SiteCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let site = match self {
             Self::Deploy(deploy) => return deploy.run().await,
+            Self::Drop(releases) => return releases.run().await,
             Self::Rollback { site, .. } | Self::List(site) => site,
         };
         let client = site.connection.client()?;
@@ -91,7 +96,7 @@ fn failure(error: Error) -> Failure {
         Code::ConditionFailed(_) => Failure::from(error)
             .saying("another deploy or rollback began meanwhile, so this one was not published".to_owned()),
         Code::OutcomeUnknown => Failure::from(error).with("`holdfast site list` shows which release is live"),
-        Code::DiskFull | Code::QuotaExceeded => Failure::from(error).with("Each folder in releases/ is a whole copy: lower --keep, or remove old ones with `holdfast rm -r`"),
+        Code::DiskFull | Code::QuotaExceeded => Failure::from(error).with("Each folder in releases/ is a whole copy: lower --keep, or remove old ones with `holdfast site drop`"),
         _ => Failure::of_settings(error),
     }
 }
