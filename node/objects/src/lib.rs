@@ -8,6 +8,7 @@ mod images;
 mod initial_buckets;
 mod local_copy;
 mod multipart;
+mod name_search;
 mod object_api;
 mod open_uploads;
 mod opened;

@@ -14,9 +14,9 @@ use node_access::redact::redact;
 use node_backend::page_token::encode_page_token;
 use node_backend::request::{invalid, list_query};
 use tokio::time::Instant;
-use unicode_normalization::UnicodeNormalization as _;
 
 use super::ObjectApi;
+use crate::name_search::NameSearch;
 use crate::page_bytes::SearchBytes;
 
 const PAGE_KEYS: Limit = Limit::new("keys in a page of a search", LIST_LIMIT_MAX, 1);
@@ -38,7 +38,9 @@ impl ObjectApi {
         if name.len() > KEY_BYTES_MAX {
             return Err(invalid("a name to search for has at most 1024 bytes"));
         }
-        let (name, began, principal) = (folded(&name), Instant::now(), &context.principal);
+        let wanted = NameSearch::new(&name);
+        let began = Instant::now();
+        let principal = &context.principal;
         let ends = began + SCAN_TIME_MAX.min(context.deadline.saturating_duration_since(began) / 2);
         let (mut scanned, mut pages) = (0, 0);
         let mut bytes = SearchBytes::new(top.limit());
@@ -49,7 +51,7 @@ impl ObjectApi {
             let mut matches = Vec::new();
             for (key, version, object) in page.objects {
                 scanned += 1;
-                if name.is_empty() || folded(&key.as_str()[prefix.len()..]).contains(&name) {
+                if wanted.matches(&key.as_str()[prefix.len()..]) {
                     bytes.on_match(&key, &object);
                     matches.push((key, version, object));
                 }
@@ -80,14 +82,5 @@ impl ObjectApi {
         );
         let cursor = next.map(|after| encode_page_token(&bucket, &prefix, "", &after)).unwrap_or_default();
         Ok(v1::FindResponse { objects: infos_for(principal, best), cursor, scanned })
-    }
-}
-
-/// macOS writes names in NFD. Upper case turns ß into SS. A final sigma and İ have lower cases of their own.
-fn folded(text: &str) -> String {
-    if text.is_ascii() {
-        text.to_ascii_lowercase()
-    } else {
-        text.to_uppercase().to_lowercase().replace('ς', "σ").replace("i\u{307}", "i").nfc().collect()
     }
 }
