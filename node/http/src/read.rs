@@ -221,7 +221,7 @@ pub fn sandbox(headers: &mut HeaderMap, content_type: &str) {
 }
 
 /// `?download` and `?download=name`: saved rather than shown, under the key's last segment or `name`.
-pub(crate) fn disposition(key: &ObjectKey, query: Option<&str>) -> Option<HeaderValue> {
+pub fn disposition(key: &ObjectKey, query: Option<&str>) -> Option<HeaderValue> {
     let asked = parameter(query, "download")?;
     let last = key.as_str().rsplit('/').find(|segment| !segment.is_empty()).unwrap_or("object");
     let file_name = if asked.is_empty() { last } else { &asked };

@@ -3,6 +3,7 @@
 mod chunks;
 mod credentials;
 mod find;
+mod folder_pages;
 mod hooks;
 mod reads;
 mod released;

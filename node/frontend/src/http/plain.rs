@@ -37,7 +37,9 @@ pub(super) async fn answer(
         Target::InFolder(bucket, below) if matches!(parts.method, Method::GET | Method::HEAD) => {
             let name = folder::resolve(context, &bucket, &below, parts.uri.query())?;
             if parts.uri.path().ends_with('/') {
-                return Box::pin(folder::index(api, context, name, parts.uri.query(), is_navigation)).await;
+                let request = folder::FolderRequest { folder: name, query: parts.uri.query(), is_navigation };
+                let index = Box::pin(folder::index(api, context, request, charge)).await;
+                return index.map(|response| response.map(|body| counted(body, metrics.clone())));
             }
             Target::Object(name)
         }
