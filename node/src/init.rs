@@ -35,6 +35,9 @@ pub struct Init {
     /// Serve this public name on port 443, with a certificate from Let's Encrypt, whose terms you thereby accept
     #[arg(long, value_name = "NAME", conflicts_with = "host", value_parser = host)]
     acme_domain: Option<String>,
+    /// Redirect plain HTTP at this address, such as 0.0.0.0:80, to HTTPS
+    #[arg(long, value_name = "HOST:PORT", requires = "acme_domain")]
+    redirect_listen: Option<std::net::SocketAddr>,
     /// Serve plain HTTP on loopback, for a reverse proxy on this machine that terminates TLS
     #[arg(long, conflicts_with_all = ["host", "acme_domain"])]
     no_tls: bool,
@@ -101,6 +104,8 @@ impl Init {
             ]
             .map(|(name, value)| setting(name, value))
             .concat();
+            config
+                .extend(self.redirect_listen.map(|address| setting("redirect-listen", &address.to_string())));
             format!("HOLDFAST_ENDPOINT=https://{domain}")
         } else if self.no_tls {
             config += "trusted-proxies = [\"127.0.0.1\"]\n";

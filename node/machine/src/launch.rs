@@ -52,6 +52,7 @@ async fn run(settings: &Settings) -> Result<(), String> {
     #[cfg(feature = "etcd")]
     let etcd = crate::etcd::Etcd::check(settings, &host).await?;
     let disks = Disks::check(settings).await?;
+    crate::redirect_port::start(settings, &stop).await?;
     // Nothing is written before this line.
     let _lock = settings.machine.state_dir.as_deref().map(lock).transpose()?;
     if let Some(state_dir) = &settings.machine.state_dir {

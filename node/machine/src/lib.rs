@@ -13,6 +13,7 @@ mod launch;
 mod marker;
 mod node;
 mod own_folder;
+mod redirect_port;
 mod reload;
 mod replace_file;
 mod rewrap;

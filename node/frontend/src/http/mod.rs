@@ -11,6 +11,7 @@ mod folder;
 #[cfg(fuzzing)]
 pub mod fuzz;
 mod grpc_services;
+mod https_redirect;
 mod listing;
 mod needs;
 mod plain;
@@ -21,6 +22,7 @@ mod streams;
 mod tus;
 mod write;
 
+pub use https_redirect::serve_https_redirects;
 pub use node_http::accept::CONNECTIONS_MAX;
 pub use node_http::accept::serve_connections;
 pub use node_http::body::{DRAIN_BYTES_MAX, MANY_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX};

@@ -363,6 +363,10 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ACME_DOMAIN", value_name = "NAME", help_heading = "Security")]
     pub acme_domain: Option<String>,
 
+    /// Redirect plain HTTP at this address, such as 0.0.0.0:80, to the client port's HTTPS [default: none]
+    #[arg(long, env = "HOLDFAST_REDIRECT_LISTEN", value_name = "HOST:PORT", help_heading = "Security")]
+    pub redirect_listen: Option<String>,
+
     /// The ACME directory [default: Let's Encrypt]
     #[arg(long, env = "HOLDFAST_ACME_DIRECTORY", value_name = "URL", help_heading = "Security")]
     pub acme_directory: Option<String>,
@@ -510,6 +514,7 @@ impl SettingsInput {
             secrets_file: self.secrets_file.or(other.secrets_file),
             access: self.access.or(other.access),
             peer_tls: self.peer_tls.or(other.peer_tls),
+            redirect_listen: self.redirect_listen.or(other.redirect_listen),
             tls_cert: self.tls_cert.or(other.tls_cert),
             tls_key: self.tls_key.or(other.tls_key),
             acme_domain: self.acme_domain.or(other.acme_domain),

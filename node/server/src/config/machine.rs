@@ -37,6 +37,8 @@ pub struct MachineSettings {
     pub code: Option<Code>,
     /// A second address of the client port.
     pub console_listen: Option<String>,
+    /// Where plain HTTP is redirected to the client port.
+    pub redirect_listen: Option<String>,
     /// For the log, which begins after the settings are checked.
     pub warnings: Vec<String>,
     /// The process rereads this file when it changes.
@@ -75,6 +77,10 @@ impl MachineSettings {
                 input.allow_shared_device == Some(true) && disks.is_empty(),
                 "allow-shared-device needs data-dirs",
             ),
+            (
+                input.redirect_listen.is_some() && input.tls_cert.is_none() && input.acme_domain.is_none(),
+                "redirect-listen needs a client port with TLS: give tls-cert or acme-domain",
+            ),
             (input.state_dir.is_some() && !has_state, "state-dir needs data-dirs or run-etcd"),
             (
                 runs_etcd && (input.etcd_ca.is_none() || input.etcd_cert.is_none()),
@@ -99,6 +105,7 @@ impl MachineSettings {
             index_dir: index_dir(input)?,
             code: code(input)?,
             console_listen: None,
+            redirect_listen: input.redirect_listen.clone(),
             warnings: Vec::new(),
             runs_etcd,
             settings_file: input.config.clone(),
