@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use holdfast::BucketChange;
+use holdfast_core::access::review;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::BucketName;
 use node_objects::parse_bucket_config;
 use serde_json::json;
 
@@ -28,6 +30,9 @@ pub enum BucketCommand {
         bucket: Shown,
         /// Settings and rules, in TOML or JSON
         file: PathBuf,
+        /// Only print what would change
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Print a bucket's settings and rules
     Show(Shown),
@@ -76,7 +81,8 @@ impl BucketCommand {
             Self::Create { bucket, file } => {
                 bucket.put(&file.as_deref().map(read_config).transpose()?.unwrap_or_default(), true).await
             }
-            Self::Set { bucket, file } => bucket.put(&read_config(file)?, false).await,
+            Self::Set { bucket, file, dry_run: true } => bucket.preview(&read_config(file)?).await,
+            Self::Set { bucket, file, .. } => bucket.put(&read_config(file)?, false).await,
             Self::Delete(Named { name, connection }) => {
                 connection.client()?.delete_bucket(name).await.map_err(Failure::of_settings)
             }
@@ -105,13 +111,37 @@ impl Shown {
     async fn put(&self, config: &str, create_only: bool) -> Result<(), Failure> {
         let changed = self.connection.client()?.put_bucket(&self.name, config, create_only).await;
         let BucketChange { changes, warnings, .. } = changed.map_err(Failure::of_settings)?;
+        self.report(&changes, &warnings);
+        Ok(())
+    }
+
+    /// Prints what [`Self::put`] would, as far as the bucket's own settings and the issuers tell.
+    async fn preview(&self, config: &str) -> Result<(), Failure> {
+        BucketName::new(&self.name).map_err(holdfast::Error::from)?;
+        let client = self.connection.client()?;
+        let known = client.buckets().await?.into_iter().find(|bucket| bucket.name == self.name);
+        let parse = |config: &str| parse_bucket_config(config).map_err(holdfast::Error::from);
+        let old = parse(known.as_ref().map_or("", |bucket| &bucket.config))?;
+        let new = parse(config)?;
+        old.undo.check_successor(&new.undo).map_err(holdfast::Error::from)?;
+        let issuers = client.issuers().await?;
+        let mut review =
+            review(&old, &new, &Vec::from_iter(issuers.iter().map(|issuer| issuer.name.as_str())));
+        if known.is_none() {
+            review.changes.insert(0, format!("created bucket {}", self.name));
+        }
+        self.report(&review.changes, &review.warnings);
+        eprintln!("This was a dry run: nothing has changed.");
+        Ok(())
+    }
+
+    fn report(&self, changes: &[String], warnings: &[String]) {
         if self.json {
             report(&format!("{}\n", json!({ "changes": changes, "warnings": warnings })));
         } else {
             changes.iter().for_each(|change| report(&format!("{change}\n")));
         }
         warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-        Ok(())
     }
 }
 
