@@ -51,7 +51,7 @@ pub struct Create {
     #[arg(long, default_value = "viewer")]
     role: Role,
     /// How long the grant lasts, such as 30d, or a date [default: until it is revoked]
-    #[arg(long, value_name = "TIME", value_parser = super::moment::parse_lifetime)]
+    #[arg(long, visible_alias = "expires", value_name = "TIME", value_parser = super::moment::parse_lifetime)]
     expires_in: Option<Duration>,
     /// A viewer reads only the file's present bytes, never a later file of this name
     #[arg(long)]

@@ -38,7 +38,7 @@ pub enum KeyCommand {
         #[arg(long, value_name = "[VERBS:]BUCKET[/PREFIX]", value_parser = parse_scope, conflicts_with_all = ["bucket", "prefix", "verbs"])]
         scope: Vec<KeyScope>,
         /// When the key, its signed URLs and its links stop working: 90d, or a time such as 2030-01-31T12:00Z [default: never]
-        #[arg(long, value_name = "TIME", value_parser = parse_end)]
+        #[arg(long, visible_alias = "expires-in", value_name = "TIME", value_parser = parse_end)]
         expires: Option<u64>,
         /// Import S3 credentials that an app already has: their access key id
         #[arg(long, value_name = "ID", requires = "secret_file")]

@@ -36,7 +36,7 @@ pub struct Create {
     #[arg(value_name = "BUCKET/KEY")]
     target: Target,
     /// How long the link is valid, such as 30d, or a date [default: until it is revoked]
-    #[arg(long, value_name = "TIME", value_parser = super::moment::parse_lifetime)]
+    #[arg(long, visible_alias = "expires", value_name = "TIME", value_parser = super::moment::parse_lifetime)]
     expires_in: Option<Duration>,
     /// Read only the present bytes, never a later file of this name
     #[arg(long)]
@@ -57,7 +57,7 @@ pub struct Folder {
     #[arg(value_name = "BUCKET/PREFIX/")]
     scope: Scope,
     /// How long the link is valid, such as 30d, or a date [default: until it is revoked]
-    #[arg(long, value_name = "TIME", value_parser = super::moment::parse_lifetime)]
+    #[arg(long, visible_alias = "expires", value_name = "TIME", value_parser = super::moment::parse_lifetime)]
     expires_in: Option<Duration>,
     /// Also show the names of its files
     #[arg(long)]

@@ -20,7 +20,7 @@ pub struct Sign {
     #[arg(long, value_delimiter = ',', default_value = "read")]
     verbs: Vec<Verb>,
     /// How long the URL is valid, or until when; at most 7d
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = super::moment::parse_lifetime)]
+    #[arg(long, visible_alias = "expires", value_name = "TIME", default_value = "1h", value_parser = super::moment::parse_lifetime)]
     expires_in: Duration,
     /// The largest upload, such as 10Mi
     #[arg(long, value_name = "BYTES")]
