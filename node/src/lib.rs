@@ -5,6 +5,7 @@
 
 mod authority;
 mod cluster_folder;
+mod help;
 pub mod init;
 mod invite;
 pub mod program;

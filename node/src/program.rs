@@ -36,7 +36,9 @@ enum Command {
     /// Encrypt a stopped node's data folder
     #[command(subcommand)]
     Folder(node_machine::FolderCommand),
-    /// List what needs an operator, each with its remedy. Exits with 1 if there is a finding
+    /// List what needs an operator, each with its remedy
+    ///
+    /// Exits with 1 if there is a finding.
     Doctor(Doctor),
     #[command(flatten)]
     Client(Box<ClientCommand>),
@@ -84,12 +86,13 @@ pub fn main(name: &'static str) -> ExitCode {
 
 /// With what the released argument types cannot say.
 fn command(name: &'static str) -> clap::Command {
-    Arguments::command()
+    let program = Arguments::command()
         .name(name)
         .mut_subcommand("cluster", Upkeep::augment_subcommands)
         .mut_subcommand("serve", |serve| {
             serve.mut_arg("data_dir", |flag| flag.action(clap::ArgAction::Append))
-        })
+        });
+    crate::help::with_help(program)
 }
 
 fn serve(resolve: impl FnOnce() -> Result<Settings, ConfigError>) -> ExitCode {
