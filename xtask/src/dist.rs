@@ -111,11 +111,9 @@ fn deb(archive: &Path, root: &Path, packages: &Path) -> Result {
     copy(&archive.join("LICENSE"), &share.join("doc/holdfast/copyright"), 0o644)?;
     copy(&archive.join(NOTICES), &share.join("doc/holdfast").join(NOTICES), 0o644)?;
     copy_manual(&share.join("doc/holdfast"))?;
-    copy(
-        &archive.join("docs/deploy/holdfast.service"),
-        &root.join("lib/systemd/system/holdfast.service"),
-        0o644,
-    )?;
+    for unit in ["holdfast.service", "holdfast-backup.service", "holdfast-backup.timer"] {
+        copy(&archive.join("docs/deploy").join(unit), &root.join("lib/systemd/system").join(unit), 0o644)?;
+    }
     for (_, file, folder) in COMPLETIONS {
         copy(&archive.join("completions").join(file), &share.join(folder).join(file), 0o644)?;
     }
