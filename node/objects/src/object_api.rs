@@ -253,6 +253,13 @@ impl ObjectApi {
         charged.map_err(|error| self.authorizer.logged(&context.principal, error))
     }
 
+    /// Charges work that is already done to its caller's rate. Only later requests wait for it.
+    pub(crate) fn owe(&self, context: &RequestContext, operations: u32) {
+        if let Some(account) = self.authorizer.account(&context.principal) {
+            self.limiter.owe(account, operations);
+        }
+    }
+
     /// One page of a listing. Its whole prefix must be granted: a filtered page's token would reveal other keys.
     pub async fn list(&self, context: &RequestContext, query: Query) -> Result<Listing, Error> {
         self.authorizer.check(context, query.bucket(), query.prefix(), &[Verb::List]).await?;

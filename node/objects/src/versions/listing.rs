@@ -175,7 +175,8 @@ impl VersionApi<'_> {
                 Err(error) if error.code != Code::Integrity => return Err(error),
                 _ => return Ok(None),
             };
-            self.api.admit_batch(self.context, newer as usize)?;
+            // The page's own charge has put the account into debt, so a refusal here would meet every retry too.
+            self.api.owe(self.context, newer as u32);
             let (due, lock) = (
                 policy.version_due(key.name.key.as_str(), Some(&entry.object), since_unix_ms, newer),
                 entry.lock(),
