@@ -8,6 +8,8 @@ use crate::hash_tree::CHUNK_BYTES;
 
 /// The highest part number of a multipart upload, as in S3.
 pub const PARTS_MAX: u32 = 10_000;
+/// The attribute of an open upload's record that holds the id of the grant through which it was created.
+pub const GRANT_ATTRIBUTE: &str = "s3:grant";
 /// A long request ends a part this often, which is the most that a crash makes the sender repeat.
 const PART_BYTES: u64 = 8 << 20;
 /// One request for a whole file takes at most this many parts, which leaves as many for interruptions.

@@ -314,6 +314,11 @@ impl Principal {
         self.identity.as_ref().map_or(0, |identity| identity.id) ^ self.address.map_or(0, network_of)
     }
 
+    /// The id of the grant that its request uses.
+    pub fn grant_id(&self) -> Option<&str> {
+        self.identity.as_ref()?.through.as_deref()
+    }
+
     /// The stored id of this caller's upload. Other writers of the key may guess `upload`, and still reach another one.
     pub fn own_upload(&self, upload: UploadId) -> UploadId {
         let Some(identity) = &self.identity else { return upload };

@@ -1,13 +1,17 @@
 //! The unfinished uploads of a grant's editors. They use the sharer's quota, and only their editor could finish or abort them.
 //!
-//! An upload has no owner on disk, so its id begins with a tag of the grant.
+//! An upload has no owner on disk, so its id begins with a tag of the grant. A resumable upload's record names the grant.
 
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
-use holdfast_core::access::Role;
+use futures_util::{StreamExt as _, TryFutureExt as _, future, stream};
+use holdfast_core::access::{Path, Role};
+use holdfast_core::condition::Condition;
 use holdfast_core::error::Error;
 use holdfast_core::ids::{ObjectName, UploadId};
+use holdfast_core::listing::LIST_LIMIT_MAX;
+use holdfast_core::resumable::GRANT_ATTRIBUTE;
+use holdfast_core::system_table::SystemTable;
 use holdfast_proto::v1;
 use tokio::time::Instant;
 
@@ -32,6 +36,38 @@ pub(super) async fn abort_stranded<R: Row>(table: &Table<R>, old: &R, new: Optio
     let Some(path) = writable(old).filter(|path| new.and_then(writable).as_ref() != Some(path)) else {
         return;
     };
+    future::join(
+        abort_chunked(table, old, &path),
+        abort_resumable(table, old).unwrap_or_else(|error| log(&error)),
+    )
+    .await;
+}
+
+/// Deletes the open records, as an abort does. Their parts are swept once a quota needs the space, or within the hour.
+async fn abort_resumable<R: Row>(table: &Table<R>, grant: &R) -> Result<(), Error> {
+    let deadline = table.deadline.min(Instant::now() + 2 * WAIT_MAX);
+    let prefix = format!("{}{}:", SystemTable::UPLOADS.prefix, table.bucket);
+    let mut next = Some(String::new());
+    while let Some(after) = next {
+        let page = table.backend.some_rows(&prefix, &after, LIST_LIMIT_MAX, deadline).await?;
+        for (key, version, record) in page.objects {
+            if record.headers.get(GRANT_ATTRIBUTE).is_some_and(|id| id == grant.id()) {
+                let name = ObjectName { bucket: SystemTable::bucket(), key };
+                drop(
+                    table
+                        .backend
+                        .delete_row(name, Condition::IfVersion(version), deadline)
+                        .await
+                        .inspect_err(log),
+                );
+            }
+        }
+        next = page.next_after;
+    }
+    Ok(())
+}
+
+async fn abort_chunked<R: Row>(table: &Table<R>, old: &R, path: &Path) {
     let Some(reader) = table.backend.usage() else { return };
     let soon = || table.deadline.min(Instant::now() + WAIT_MAX);
     let request =

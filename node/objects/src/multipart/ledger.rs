@@ -15,6 +15,7 @@ use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectKey, ObjectName, OpId, Partition, UploadId};
 use holdfast_core::listing::{LIST_LIMIT_MAX, Listing, Query};
 use holdfast_core::record::Object;
+use holdfast_core::resumable::GRANT_ATTRIBUTE;
 use holdfast_core::system_table::SystemTable;
 use holdfast_core::term::Version;
 use node_backend::backend::Backend;
@@ -77,6 +78,9 @@ pub(super) struct Stored {
     /// `None`: the upload is S3's. From feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) terms: Option<Terms>,
+    /// The id of the grant through which it was created. From feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    grant: Option<String>,
 }
 
 /// What the sender of a resumable upload has fixed at its creation.
@@ -88,6 +92,13 @@ pub struct Terms {
     pub may_replace: bool,
     /// The sender's own description of the upload, which the front end echoes.
     pub description: String,
+}
+
+/// What an upload's record begins with. See [`Stored`] for the fields.
+pub(super) struct NewUpload {
+    pub(super) head: Head,
+    pub(super) terms: Option<Terms>,
+    pub(super) grant: Option<String>,
 }
 
 /// Which of a bucket's unfinished uploads a listing has.
@@ -181,8 +192,7 @@ impl Ledger {
         &self,
         name: &ObjectName,
         id: UploadId,
-        head: Head,
-        terms: Option<Terms>,
+        NewUpload { head, terms, grant }: NewUpload,
     ) -> Result<UploadId, Error> {
         let stored = Stored {
             bucket: name.bucket.to_string(),
@@ -192,6 +202,7 @@ impl Ledger {
             state: State::Open,
             colocated: self.backend.feature_level() >= FeatureLevel::PINS,
             terms,
+            grant,
         };
         self.store(&Slot::new(&name.bucket, id), Condition::IfAbsent, &stored).await?;
         Ok(id)
@@ -395,6 +406,10 @@ impl Ledger {
             head.headers.insert(OPEN_KEY.to_owned(), stored.key.clone());
             head.headers.extend(stored.terms.as_ref().map(|_| (RESUMABLE.to_owned(), "true".to_owned())));
             Attribute::OWNER.set(&mut head.headers, Attribute::OWNER.of(&stored.head.headers));
+        }
+        // The grant's end deletes the record, which only an open one allows.
+        if matches!(stored.state, State::Open) {
+            head.headers.extend(stored.grant.clone().map(|grant| (GRANT_ATTRIBUTE.to_owned(), grant)));
         }
         let body = serde_json::to_vec(stored).expect("it is text and numbers");
         Ok(self.backend.put_row(slot.record(), condition, head, body, soon()).await?.version)

@@ -39,7 +39,7 @@ use crate::permits::{Permits, WritePermit};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
 use completer::Completer;
-use ledger::{Ledger, Slot, UploadFilter, no_such_upload};
+use ledger::{Ledger, NewUpload, Slot, UploadFilter, no_such_upload};
 
 pub use holdfast_core::resumable::PARTS_MAX;
 pub(crate) use id::parts_under;
@@ -150,7 +150,8 @@ impl Multipart {
         let id = id::new(backend.clock(name).stamp_unix_ms, backend.fresh_upload_id(), charged_to);
         self.on_use(context, name, id).await?;
         self.authorizer.record_owner(&context.principal, &mut head.headers);
-        self.ledger.create(name, id, head, terms).await
+        let grant = context.principal.grant_id().filter(|_| terms.is_some()).map(str::to_owned);
+        self.ledger.create(name, id, NewUpload { head, terms, grant }).await
     }
 
     /// An upload that takes parts.
