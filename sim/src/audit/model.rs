@@ -189,6 +189,11 @@ impl Model {
         Refusal::NotFound.unless(is_live || id.is_some())?;
         let history = if is_live { Grant::default() } else { rights.to("history")? };
         let at = at.ok_or(Refusal::NotFound)?;
+        if let Some(link) = rights.link() {
+            let item = &stack.items[at];
+            Refusal::NotFound.unless(link.version.is_none_or(|only| item.version == Some(only)))?;
+            Refusal::NotFound.unless(link.hash.as_ref().is_none_or(|only| *only == item.shown.hash))?;
+        }
         [read, history].iter().try_for_each(|grant| grant.covers(&stack.items[at].shown)).map(|()| at)
     }
 
