@@ -28,7 +28,7 @@ fn allowed(turn: &Turn<'_>, or: &str) -> Result<(), Refusal> {
     Refusal::Denied.unless(turn.who.role == Role::Admin || has_role && is_valid)
 }
 
-fn for_admin(turn: &Turn<'_>) -> Result<(), Refusal> {
+pub(super) fn for_admin(turn: &Turn<'_>) -> Result<(), Refusal> {
     allowed(turn, "admin")
 }
 

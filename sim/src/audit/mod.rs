@@ -18,6 +18,7 @@ macro_rules! ask {
 }
 
 mod admin;
+mod appends;
 mod callers;
 mod commands;
 mod delegations;
@@ -32,6 +33,7 @@ mod rights;
 mod sessions;
 mod settings;
 mod stack;
+mod staff;
 #[cfg(test)]
 mod tests;
 mod turn;
@@ -71,7 +73,7 @@ type Calls = &'static [(&'static str, usize, Generator)];
 
 const CALLS: Calls = calls! {
     writes::put 16, writes::delete 8, writes::copy 3, writes::rename 3, writes::edit_head 3, writes::check_put 1, writes::outcome 1,
-    uploads::put_large 1, uploads::multipart 2,
+    uploads::put_large 1, uploads::multipart 2, appends::resumable 2,
     reads::get 6, reads::get_version 3, reads::usage 2,
     listings::list 3, listings::list_versions 3, listings::list_trash 2,
     versions::restore 3, versions::undelete 3, versions::purge_version 4, versions::purge 2, versions::edit_version 6, versions::rewind 2,
@@ -86,7 +88,7 @@ const CALLS: Calls = calls! {
 const RARE_CALLS: Calls = calls! {
     commands::create_key 0, commands::remove_key 0, commands::replace_issuer 0, commands::create_bucket 0, commands::delete_bucket 0,
     commands::manage_hook 0, commands::abort_upload 0, commands::back_up 0, commands::operate 0, commands::monitor 0, commands::explain 0,
-    sessions::assume 0, refusals::provoke 0,
+    sessions::assume 0, refusals::provoke 0, staff::staff_role 0,
 };
 
 /// The names of all calls, with their weights.

@@ -11,7 +11,7 @@ use super::settings::{Settings, VERBS};
 use crate::random::Random;
 
 /// Each type with verbs, and how a generator comes to it.
-const APIS: [(&str, &[&str]); 10] = [
+const APIS: [(&str, &[&str]); 11] = [
     ("AdminApi", &["admin"]),
     ("SettingsEditor", &["editor", "settings(&s.context)?", "settings(&with_attributes(&s))?", "admin"]),
     ("HookApi", &["hooks", "hooks(&s.context)?"]),
@@ -20,12 +20,22 @@ const APIS: [(&str, &[&str]); 10] = [
     ("ObjectApi", &["api"]),
     ("VersionApi", &["versions", "versions(&s.context)", "versions(&s.context.renewed())"]),
     ("Multipart", &["multipart()", "uploads"]),
+    ("Resumable", &["resumable()", "appends"]),
     ("Shares", &["shares()"]),
     ("Watches", &["watches()"]),
 ];
 /// Steps of other verbs, which front ends also take by themselves.
-const NO_VERBS: [&str; 7] =
-    ["may", "policy", "has_key", "before_refusal", "admit_url", "for_call", "s3_key_for"];
+const NO_VERBS: [&str; 9] = [
+    "may",
+    "policy",
+    "has_key",
+    "before_refusal",
+    "admit_url",
+    "for_call",
+    "s3_key_for",
+    "pace",
+    "thumbnail_options",
+];
 /// Probes and steps of a rotation, which no caller's token reaches; helpers of the editor; and S3's form of `HookApi::put`.
 const NO_COMMANDS: [&str; 8] = [
     "reaches_quorums",
