@@ -10,6 +10,7 @@ use crate::scene::play;
 
 const FOLDER: &str = "users/alice/";
 const KEY: &str = "users/alice/file";
+const STAFF_URL: &str = "https://staff.test";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Who {
@@ -27,6 +28,20 @@ enum Who {
     Monitor,
     Backup,
     Admin,
+    /// Users with an issuer's roles.
+    StaffMonitor,
+    StaffAdmin,
+}
+
+impl Who {
+    /// The caller whose rights it has.
+    fn rights(self) -> Self {
+        match self {
+            Self::StaffMonitor => Self::Monitor,
+            Self::StaffAdmin => Self::Admin,
+            who => who,
+        }
+    }
 }
 
 const EVERYBODY: &[Who] = &[
@@ -42,6 +57,8 @@ const EVERYBODY: &[Who] = &[
     Who::Monitor,
     Who::Backup,
     Who::Admin,
+    Who::StaffMonitor,
+    Who::StaffAdmin,
 ];
 const OWNERS: &[Who] = &[Who::Owner, Who::Admin];
 const WRITERS: &[Who] = &[Who::Editor, Who::Owner, Who::Admin];
@@ -243,11 +260,8 @@ fn entry(rpc: &str, op: holdfast::OpId, share: &str, grant: &str) -> (&'static [
 
 /// The HTTP status that `who` must be refused with.
 fn refusal(allowed: &[Who], who: Who) -> Option<u16> {
-    (!allowed.contains(&who)).then_some(if matches!(who, Who::Anonymous | Who::Expired | Who::Revoked) {
-        401
-    } else {
-        403
-    })
+    (!allowed.contains(&who.rights()))
+        .then_some(if matches!(who, Who::Anonymous | Who::Expired | Who::Revoked) { 401 } else { 403 })
 }
 
 #[test]
@@ -269,6 +283,10 @@ fn every_rpc_and_route_admits_only_its_callers() {
             tokio::join!(grant("bob", Role::Viewer), grant("bob", Role::Editor), grant("bob", Role::Editor));
         assert!(alice.revoke_grant("b", &former).await.unwrap());
         let through = |id: &str, user| format!("hfa_b_{id}_{}", jwt(user));
+        set_staff_issuer(&bed).await;
+        let staff = |group| {
+            signed("HS256", APP_SECRET, &json!({ "iss": STAFF_URL, "aud": "console", "groups": [group] }))
+        };
         let tokens = [
             String::new(),
             expired,
@@ -282,6 +300,8 @@ fn every_rpc_and_route_admits_only_its_callers() {
             monitor.token,
             backup.token,
             admin.token,
+            staff("support"),
+            staff("ops"),
         ];
         let files = prost_types::FileDescriptorSet::decode(holdfast_proto::DESCRIPTORS).unwrap().file;
         let rpcs: Vec<_> = files
@@ -347,6 +367,7 @@ fn every_rpc_and_route_admits_only_its_callers() {
                 ("GET", "/minio/health/live", EVERYBODY),
                 ("GET", "/minio/health/ready", EVERYBODY),
                 ("GET", "/", EVERYBODY),
+                ("GET", "/_console/sign-in.json", EVERYBODY),
             ];
             for (method, path, allowed) in routes {
                 let status = bed.ask(token, method, path, &[], b"").status;
@@ -356,9 +377,14 @@ fn every_rpc_and_route_admits_only_its_callers() {
                     "{method} {path} by {who:?}"
                 );
             }
+            check_tus(&bed, who, token);
             let after =
                 bed.admin.get("b", KEY, Default::default()).await.ok().map(|object| object.info.version);
-            assert_eq!(after == Some(before), !WRITERS.contains(&who), "whether {who:?} has changed nothing");
+            assert_eq!(
+                after == Some(before),
+                !WRITERS.contains(&who.rights()),
+                "whether {who:?} has changed nothing"
+            );
         }
         let log = std::fs::read_to_string(&bed.cluster.nodes[0].options().log).unwrap();
         assert!(log.contains("revoke key") && log.contains("user default:bob"), "{log}");
@@ -366,4 +392,42 @@ fn every_rpc_and_route_admits_only_its_callers() {
             assert!(!log.contains(&secret[secret.len() - 20..]), "the log has a secret");
         }
     });
+}
+
+async fn set_staff_issuer(bed: &Bed) {
+    let issuer = holdfast::Issuer {
+        name: "staff".into(),
+        url: STAFF_URL.into(),
+        audience: "console".into(),
+        secret: APP_SECRET.into(),
+        ..Default::default()
+    };
+    let mut options = holdfast::IssuerOptions::default();
+    options.admin = vec!["groups=ops".into()];
+    options.monitor = vec!["groups=support".into()];
+    bed.admin.set_issuer_with(issuer, options).await.unwrap();
+}
+
+/// Creates an upload as `who`, and then uses one of alice's. An editor may write the key, and finds no such upload.
+fn check_tus(bed: &Bed, who: Who, token: &str) {
+    let encoded = |text: &str| base64::Engine::encode(&base64::prelude::BASE64_STANDARD, text);
+    let metadata = format!("bucketName {},objectName {}", encoded("b"), encoded("users/alice/resumable"));
+    let headers = [
+        ("tus-resumable", "1.0.0"),
+        ("upload-length", "2"),
+        ("upload-offset", "0"),
+        ("upload-metadata", &metadata),
+        ("content-type", "application/offset+octet-stream"),
+    ];
+    let refused = |token, method, path: &str| {
+        Some(bed.ask(token, method, path, &headers, b"").status).filter(|it| *it >= 300)
+    };
+    assert_eq!(refused(token, "POST", "/_tus"), refusal(WRITERS, who), "a tus creation by {who:?}");
+    let created = bed.ask(&jwt("alice"), "POST", "/_tus", &headers, b"");
+    let location = created.header("location").unwrap();
+    let path = &location[location.find("/_tus").unwrap()..];
+    let expected = if who == Who::Editor { Some(404) } else { refusal(OWNERS, who) };
+    for method in ["HEAD", "PATCH", "DELETE"] {
+        assert_eq!(refused(token, method, path), expected, "a tus {method} by {who:?}");
+    }
 }
