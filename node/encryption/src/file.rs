@@ -132,7 +132,9 @@ impl DiskFile for EncryptedFile {
         let _lock = self.lock.write();
         let stored_len = self.inner.len()?;
         let len = stored_len.saturating_sub(BLOCK_BYTES);
-        if end > len {
+        // A rewrite of the last bytes includes the extra block, whose write a failed sync may have lost with theirs.
+        let reaches_end = end >= len;
+        if reaches_end {
             self.clean_end(stored_len)?;
         }
         if skip > 0 {
@@ -145,8 +147,8 @@ impl DiskFile for EncryptedFile {
             self.cipher.encrypt(start + edge.start as u64, &mut stored[edge]);
         }
         // The extra block stays a hole, or an upload's next chunk would seem to have come.
-        let leaves_hole = end > len && end.is_multiple_of(4096);
-        self.inner.write_at(start, if end > len && !leaves_hole { &stored } else { &stored[..blocks] })?;
+        let leaves_hole = reaches_end && end.is_multiple_of(4096);
+        self.inner.write_at(start, if reaches_end && !leaves_hole { &stored } else { &stored[..blocks] })?;
         if leaves_hole { self.inner.set_len(end + BLOCK_BYTES) } else { Ok(()) }
     }
 

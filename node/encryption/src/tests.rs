@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node_env::real::RealAmbient;
 use node_env::{Disk, checked_file};
-use sim_disk::disk::SimDisk;
+use sim_disk::disk::{DiskFault, FileKind, SimDisk, Strike};
 use sim_disk::random::Random;
 
 use crate::{KEY_FILES, OperatorKeys, UnlockError, unlock};
@@ -95,4 +95,25 @@ fn a_wrong_key_changes_nothing_and_is_told_from_corruption() {
     }
     KEY_FILES.into_iter().for_each(corrupt);
     assert!(matches!(open(&disk, "a"), Err(UnlockError::Io(_))));
+}
+
+/// The store rewrites its log after a failed sync, and then trusts it.
+#[test]
+fn a_rewrite_after_a_failed_sync_restores_the_length_too() {
+    for bytes in [100, 112, 4096] {
+        let disk = SimDisk::new("disk", Random::new(1, "disk"), ());
+        let file = || open(&disk, "a").unwrap().open("f", true).unwrap();
+        let contents = vec![7; bytes];
+        file().write_at(0, &contents).unwrap();
+        open(&disk, "a").unwrap().sync_dir("").unwrap();
+        let failing = file();
+        disk.set_fault(DiskFault::SyncError, Some(Strike::always(FileKind::Any)));
+        failing.sync_data().unwrap_err();
+        disk.heal();
+
+        file().write_at(0, &contents).unwrap();
+        file().sync_data().unwrap();
+        disk.power_loss();
+        assert_eq!(file().read(0, file().len().unwrap() as usize).unwrap(), contents);
+    }
 }
