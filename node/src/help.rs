@@ -44,7 +44,7 @@ const EXAMPLES: [(&str, &[&str]); 18] = [
         "issuer set",
         &[
             "issuer set --url https://login.example.com --audience web --audience phone",
-            "issuer set staff --url https://login.example.com --audience console --console --admin groups=ops",
+            "issuer set staff --url https://id.example --audience ops --console --admin groups=ops",
         ],
     ),
 ];
