@@ -7,6 +7,23 @@ use std::process::{Command, Stdio};
 
 use crate::{page, workspace};
 
+/// The crates that depend on the choice of registries. The tests cannot reuse the demo's build of them, so it does not optimize them.
+const ABOVE_REGISTRY: [&str; 13] = [
+    "cluster",
+    "blobs",
+    "replication",
+    "maintenance",
+    "backend",
+    "settings",
+    "access",
+    "hooks",
+    "objects",
+    "http",
+    "s3",
+    "frontend",
+    "server",
+];
+
 /// The npm package, the page and the node; the node's binary.
 pub(crate) fn everything() -> Result<PathBuf, String> {
     page()?;
@@ -24,10 +41,28 @@ pub(crate) fn node() -> Result<PathBuf, String> {
     Ok(workspace::target()?.join("release/node"))
 }
 
-/// The node that the tests run; its binary.
-pub(crate) fn debug_node() -> Result<PathBuf, String> {
-    // The whole workspace has the features of the tests, which then reuse this build.
-    run(&mut workspace::cargo(["build", "--workspace", "--bin", "node"]))?;
+/// The page and the demo's node; the node's binary. Without jemalloc and etcd's client, it needs neither `make` nor a protoc.
+pub(crate) fn demo_node(with_etcd: bool) -> Result<PathBuf, String> {
+    let features = if with_etcd { "--features=node/heic,node/etcd" } else { "--features=node/heic" };
+    // The dependencies get the features of the tests, which then reuse them.
+    let packages = ["--package=node", "--package=uniform-features", "--no-default-features", features];
+    let unoptimized = ABOVE_REGISTRY.map(|name| {
+        ["opt-level=0", "incremental=false"]
+            .map(|setting| format!("--config=profile.dev.package.node-{name}.{setting}"))
+    });
+    let build =
+        || run(workspace::cargo(["build", "--bin=node"]).args(packages).args(unoptimized.as_flattened()));
+    // The node embeds the page. While there is none to replace, the two builds cannot disturb each other.
+    if workspace::repository().join("client-wasm/page/dist").exists() {
+        page()?;
+    } else {
+        std::thread::scope(|scope| {
+            let page = scope.spawn(page);
+            let without_page = build();
+            page.join().expect("the page's build does not panic").and(without_page)
+        })?;
+    }
+    build()?;
     Ok(workspace::target()?.join("debug/node"))
 }
 

@@ -43,8 +43,7 @@ pub(crate) struct DemoArguments {
 pub(crate) fn demo(arguments: &DemoArguments) -> Result<(), String> {
     install::for_build()?;
     println!("Building the page and the node (the first time takes some minutes) ...");
-    build::page()?;
-    let binary = if arguments.release { build::node()? } else { build::debug_node()? };
+    let binary = if arguments.release { build::everything()? } else { build::demo_node(arguments.etcd)? };
     let kind = if arguments.etcd { "etcd" } else { "embedded" };
     let folder = workspace::target()?.join("demo").join(format!("{kind}-{}", arguments.nodes));
 
