@@ -13,6 +13,7 @@ mod docs;
 mod install;
 mod junit;
 mod page;
+mod platforms;
 mod simulator;
 mod soak;
 mod steps;

@@ -7,11 +7,11 @@ use clap::ValueEnum;
 use holdfast_tests::slow_node::SEED_VARIABLE;
 
 use crate::build::run;
-use crate::install;
 use crate::junit::Case;
 use crate::steps::Steps;
 use crate::test::{Selection, Step};
 use crate::workspace::{cargo, repository, target};
+use crate::{install, platforms};
 
 /// Makes tests use their full sizes, durations and numbers of seeds.
 const FULL: (&str, &str) = ("HOLDFAST_FULL", "1");
@@ -22,6 +22,10 @@ pub(crate) enum Part {
     Variants,
     /// The npm package and live listings in Firefox
     Firefox,
+    /// The npm package and the console in WebKit
+    Webkit,
+    /// A put and a get on an arm64 build under qemu-user, and a type check for macOS
+    Platforms,
     /// Browsers and the CLI on shaped links
     SlowLinks,
     /// The gate's end-to-end tests, with one node of each cluster paused at random
@@ -77,7 +81,9 @@ pub(crate) fn soak(parts: &[Part], only: Option<&str>) -> Result<(), String> {
     {
         return Err("--only needs named parts, other than mutants, rustdoc and fresh-root".to_owned());
     }
-    if parts.iter().any(|part| matches!(part, Part::Firefox | Part::Upkeep | Part::FreshRoot)) {
+    if parts.iter().any(|part| {
+        matches!(part, Part::Firefox | Part::Webkit | Part::Platforms | Part::Upkeep | Part::FreshRoot)
+    }) {
         install::for_soak()?;
     }
     let (selection, mut steps) = (Selection::named(only), Steps::default());
@@ -112,10 +118,16 @@ impl Part {
             }
             Self::Variants
             | Self::Firefox
+            | Self::Webkit
             | Self::SlowLinks
             | Self::Floods
             | Self::Upgrades
             | Self::Upkeep => tests(&own, &[]),
+            Self::Platforms => {
+                let binary = platforms::build_arm64()?;
+                let tested = tests(&own, &[(platforms::ARM64_BINARY_VARIABLE, &binary.to_string_lossy())]);
+                if is_whole { tested.and(platforms::check_macos()) } else { tested }
+            }
             Self::SlowNode => {
                 let seed = std::env::var(SEED_VARIABLE)
                     .unwrap_or_else(|_| RandomState::new().hash_one(0).to_string());
