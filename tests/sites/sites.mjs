@@ -14,6 +14,9 @@ import { until } from "../harness/wait.mjs";
 /** Replaces the rules of `launchChromium`, which resolve no subdomain of localhost. */
 export const RESOLVE_SITES = "--host-resolver-rules=MAP *.localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1";
 
+/** The header by which a site recognizes the address bar. */
+export const NAVIGATION = { accept: "text/html" };
+
 export const scriptOf = (number) => `assets/app.3f2a9c1${number}.js`;
 export const pageOf = (number) => `<h1>${number}</h1><script src="/${scriptOf(number)}"></script>`;
 /** A page, and a script that no other release has. */
@@ -62,5 +65,11 @@ export async function visit({ port }, path, { method, body, agent = false, ...he
 export async function assertServes(node, path, status, text, options) {
   const response = await visit(node, path, options);
   assert.deepEqual([path, response.status, response.text], [path, status, text]);
+  return response.headers;
+}
+
+export async function assertRedirects(node, path, status, location, options) {
+  const response = await visit(node, path, options);
+  assert.deepEqual([path, response.status, response.headers.location], [path, status, location]);
   return response.headers;
 }
