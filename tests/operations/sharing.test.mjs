@@ -113,7 +113,7 @@ test("sharing", async (t) => {
     const { files, folders } = await (await fetch(`${listing.url}?after=<c`)).json();
     assert.deepEqual([files.map(({ name }) => name), folders], [["a"], ["sub/"]]);
     const page = await fetch(listing.url, { headers: { accept: "text/html", "upgrade-insecure-requests": "1" } });
-    assert.match(await page.text(), /<a href="\.\/%3Cb%3E%26\.ts">&lt;b&gt;&amp;\.ts<\/a>/);
+    assert.match(await page.text(), /href="\.\/%3Cb%3E%26\.ts">.*>&lt;b&gt;&amp;\.ts</);
     await node.cli.run("share", "revoke", "b", plain.url);
     assert.equal((await fetch(`${plain.url}a`)).status, 401);
     const ofDeleted = await ann.shares.createFolder("ann/big/");
@@ -126,6 +126,17 @@ test("sharing", async (t) => {
     assert.equal((await ann.find("ann/", { name: "izmir STRASSE" })).objects.length, 1);
     await ann.put("ann/film/a", "new");
     assert.match(await node.cli.run("find", "b", "--sort=newest", "--limit=1"), /^3 {2}\S+ {2}ann\/film\/a\n$/);
+  });
+
+  await t.test("find matches words in any order, with or without accents", async () => {
+    for (const key of ["Résumé.pdf", "Q3 sales.xlsx", "sales/2026-q3.csv", "Q4 sales.xlsx", "Łódź.jpg"]) await ann.put(`ann/work/${key}`, key);
+    const found = async (name) => (await ann.find("ann/work/", { name })).objects.map(({ key }) => key.slice("ann/work/".length));
+    assert.deepEqual(await found("resume"), ["Résumé.pdf"]);
+    assert.deepEqual(await found("lodz"), ["Łódź.jpg"]);
+    assert.deepEqual(await found(" sáles  q3 "), ["Q3 sales.xlsx", "sales/2026-q3.csv"]);
+    assert.deepEqual(await found("sales resume"), []);
+    assert.deepEqual(await found("work"), []);
+    assert.equal(JSON.parse(await node.cli.run("find", "b/ann/", "--name=sales q4", "--json")).key, "ann/work/Q4 sales.xlsx");
   });
 
   await t.test("a restore revives grants only on request, and no invitation", async () => {
