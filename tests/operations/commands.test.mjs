@@ -72,6 +72,44 @@ describe("commands", { concurrency: true }, () => {
     assert.match(await pair('verbs = ["delete"]', change), /^rule 2: rule 1 .* delete any object/);
   });
 
+  test("bucket set --dry-run prints what the real command then does, and changes nothing", async (t) => {
+    const scope = Scope.of(t);
+    const { cli } = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+    await new Issuer().register(cli);
+    for (const rules of [USER_RULES, `${USER_RULES}issuer = "Default"`, 'trash = "7d"']) {
+      const command = ["bucket", "set", "b", await cli.file(rules)];
+      const before = await cli.json("bucket", "list");
+      const preview = await cli.json(...command, "--dry-run");
+      assert.deepEqual(await cli.json("bucket", "list"), before);
+      assert.notDeepEqual(preview.changes, []);
+      assert.deepEqual(preview, await cli.json(...command));
+    }
+    const { stdout, stderr } = await cli.attempt("bucket", "set", "b", await cli.file(`trash = "7d"\n${USER_RULES}`), "--dry-run");
+    assert.match(stdout, /added rule: /);
+    assert.match(stderr, /nothing has changed/);
+    assertFails(await cli.attempt("bucket", "set", "b", await cli.file("public_reed = true"), "--dry-run"), /public_reed/, 2);
+    assertFails(await cli.attempt("bucket", "set", "b", await cli.file(""), "--dry-run"), /cannot be turned off/, 2);
+    assertFails(await cli.attempt("bucket", "set", "B!", await cli.file(""), "--dry-run"), /bucket/, 2);
+  });
+
+  test("--expires and --expires-in mean the same in every command", async (t) => {
+    const scope = Scope.of(t);
+    const server = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+    await new Issuer().register(server.cli);
+    await server.cli.run("bucket", "create", "b");
+    await server.put("b/dir/k", "k");
+    const day = new Date(Date.now() + 3 * 86_400_000).toISOString().slice(0, 10);
+    const commands = ["sign b/dir/k", "share create b/dir/k", "share folder b/dir/", "grant create b/dir/ --user=bob", "key create app"];
+    for (const command of commands) {
+      for (const flag of ["--expires", "--expires-in"]) {
+        const made = await server.json(...command.split(" "), flag, `${day} 12:00 UTC`);
+        const described = command.startsWith("key") ? (await server.json("key", "list")).find(({ id }) => id === made.id) : made;
+        const expires = new Date(described.expires_unix_ms ?? described.expires);
+        assert.equal(expires.toJSON()?.slice(0, 10), day, `${command} ${flag}`);
+      }
+    }
+  });
+
   test("a BOM, lower-case units and a loose endpoint are understood", async (t) => {
     const scope = Scope.of(t);
     const flags = ["--capacity=2.5gb", "--tls-cert=keys/cert.pem", "--tls-key=keys/key.pem"];
@@ -149,6 +187,6 @@ describe("commands", { concurrency: true }, () => {
       const names = list.match(/(?<=^ {2})[\w-]+/gm).filter((name) => name !== "help");
       return (await Promise.all(names.map((name) => lacking([...path, name])))).flat();
     }
-    assert.deepEqual(await lacking([]), WITHOUT_DATA);
+    assert.deepEqual((await lacking([])).sort(), WITHOUT_DATA.toSorted());
   });
 });
