@@ -100,14 +100,17 @@ paths:
     get:
       operationId: listFolder
       summary: List a folder link
-      description: The link must allow listing. Append `NAME/` for a subfolder. A browser's navigation gets an HTML page.
+      description: The link must allow listing. Append `NAME/` for a subfolder. A browser's navigation gets [an HTML page](sharing.md#folder-pages).
       security: []
       parameters:
         - *bucket
         - &link { name: token, in: path, required: true, schema: *string, description: "The token of a [folder link](sharing.md#folder-links)" }
         - { name: after, in: query, schema: *string, description: The previous page's `next_after` }
+        - { name: download, in: query, schema: *string, description: "Serves [all files as a ZIP archive](sharing.md#download-all) with this name, or if empty the folder's" }
       responses:
-        "200": { description: One page, content: { application/json: { schema: { $ref: "#/components/schemas/Folder" } } } }
+        "200":
+          description: One page, or the archive
+          content: { application/json: { schema: { $ref: "#/components/schemas/Folder" } }, application/zip: {} }
         default: *other
 
   /_s/{bucket}/{token}/{path}:
@@ -121,6 +124,64 @@ paths:
         - *link
         - { name: path, in: path, required: true, schema: *string, description: The key below the folder }
       responses: { "200": *object, "404": *absent, default: *other }
+
+  /_tus:
+    options:
+      operationId: describeTus
+      summary: Discover tus
+      description: "Nodes serve [tus 1.0.0](native-apps.md#upload-with-tus), for uploads that resume."
+      security: []
+      responses:
+        "204":
+          description: "The protocol's version and extensions, and the largest upload"
+          headers: { Tus-Version: &header { schema: *string }, Tus-Extension: *header, Tus-Max-Size: *header }
+    post:
+      operationId: createUpload
+      summary: Create a resumable upload
+      description: With `X-HTTP-Method-Override`, a `POST` stands for any other request of tus.
+      parameters:
+        - &tus { name: Tus-Resumable, in: header, required: true, schema: { type: string, enum: ["1.0.0"] }, description: The protocol's version }
+        - { name: Upload-Length, in: header, required: true, schema: &count { type: integer, minimum: 0 }, description: The file's size in bytes }
+        - { name: Upload-Metadata, in: header, required: true, schema: *string, description: "`bucketName`, `objectName` and [other names](native-apps.md#metadata), each with its value in base64" }
+        - { name: x-upsert, in: header, schema: { type: boolean }, description: Allows the upload to replace an object }
+      requestBody:
+        description: The body may have the file's first bytes, as `application/offset+octet-stream`.
+        content: &chunk { application/offset+octet-stream: {} }
+      responses:
+        "201": { description: Created, headers: { Location: *header, Upload-Offset: *header } }
+        "409": { description: The key exists, content: &cause { text/plain: {} } }
+        default: &refused { description: "An [error of tus](native-apps.md#statuses)", content: *cause }
+
+  /_tus/{upload}:
+    parameters:
+      - { name: upload, in: path, required: true, schema: *string, description: "The rest of the creation's `Location`. It contains `/`" }
+    head:
+      operationId: describeUpload
+      summary: Read an upload's offset
+      parameters: [*tus]
+      responses:
+        "200": { description: The bytes that have arrived, headers: { Upload-Offset: *header, Upload-Length: *header, Upload-Metadata: *header } }
+        "404": { description: There is no such upload }
+        default: { description: "An [error of tus](native-apps.md#statuses)" }
+    patch:
+      operationId: appendToUpload
+      summary: Continue an upload
+      description: The object appears once the offset reaches the length.
+      parameters:
+        - *tus
+        - { name: Upload-Offset, in: header, required: true, schema: *count, description: The bytes that have arrived so far }
+      requestBody:
+        description: The body has the file's next bytes, as `application/offset+octet-stream`.
+        content: *chunk
+      responses:
+        "204": { description: Stored, headers: { Upload-Offset: *header } }
+        "409": { description: The offset is wrong, content: *cause }
+        default: *refused
+    delete:
+      operationId: abortUpload
+      summary: Abort an upload
+      parameters: [*tus]
+      responses: { "204": { description: Aborted }, default: *refused }
 
   /healthz:
     get:
@@ -149,6 +210,15 @@ paths:
       summary: Console
       security: []
       responses: { "200": { description: "The [console](console.md)", content: { text/html: {} } } }
+  /_console/sign-in.json:
+    get:
+      summary: The console's identity providers
+      security: []
+      responses:
+        "200":
+          description: "The issuers that [the console offers](sign-in.md#administrators-and-the-console)"
+          content: { application/json: { schema: { $ref: "#/components/schemas/SignIn" } } }
+        "503": { description: The node cannot read the cluster's settings, content: *error }
 
   /minio/health/live:
     get: { summary: MinIO's liveness, security: [], responses: *live }
@@ -207,6 +277,19 @@ components:
         size: *size
         content_type: *media
         modified_unix_ms: *modified
+    SignIn:
+      type: object
+      required: [issuers]
+      properties:
+        issuers: { type: array, items: { $ref: "#/components/schemas/Issuer" }, description: "The issuers that were set with `--console`" }
+    Issuer:
+      type: object
+      required: [name, url, client_id, scopes]
+      properties:
+        name: { type: string, description: The issuer's name in rules }
+        url: { type: string, description: "The tokens' `iss`" }
+        client_id: { type: string, description: The issuer's first audience }
+        scopes: { type: string, description: "The scopes that the console asks for, separated by spaces" }
     Error:
       type: object
       required: [code, message]

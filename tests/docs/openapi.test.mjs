@@ -1,6 +1,7 @@
 // Checks docs/openapi.yaml against the OpenAPI schema, the router's source and a real node.
 
 import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -17,6 +18,9 @@ const ajv = new (require("ajv/dist/2020"))();
 
 const FILE = join(ROOT, "docs/openapi.yaml");
 const METHODS = ["get", "put", "post", "patch", "delete"];
+/** Every other route answers these too, for browsers and as its `GET`. */
+const TUS_METHODS = ["options", "head"];
+const TUS = { "tus-resumable": "1.0.0" };
 /** The .proto files describe gRPC, and MinIO its admin API. */
 const OTHER_PROTOCOLS = /^\/(holdfast\.v1\.|grpc\.|minio\/admin\/)/;
 /** The ways in which the source names a query parameter. The first group holds the names as string literals. */
@@ -29,7 +33,7 @@ const PARAMETER_READS = [
 const { paths, components } = await dereference(FILE);
 // Clients must accept new fields, but this test must not.
 for (const schema of Object.values(components.schemas)) schema.additionalProperties = false;
-const operations = Object.entries(paths).flatMap(([path, item]) => METHODS.filter((method) => item[method]).map((method) => ({ path, method, ...item[method] })));
+const operations = Object.entries(paths).flatMap(([path, item]) => [...METHODS, ...TUS_METHODS].filter((method) => item[method]).map((method) => ({ path, method, ...item[method] })));
 
 const source = (file) => read(file).split("#[cfg(test)]\nmod tests")[0].replace(/^ *\/\/.*/gm, "");
 const captures = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
@@ -44,7 +48,8 @@ test("it has exactly the router's paths", () => {
   const routed = captures(source("node/http/src/route.rs"), /"(\/[^"]*)"/g).filter((path) => !OTHER_PROTOCOLS.test(path));
   const stem = (path) => path.replace(/(?<=.)\/(\{.*)?$/, "");
   // The console is the router's default.
-  assert.deepEqual(distinct(Object.keys(paths).map(stem)), distinct(["/", ...routed.map(stem)]));
+  const ofConsole = ["/", ...captures(source("node/http/src/page.rs"), /const SIGN_IN: &str = "(.*)"/g)];
+  assert.deepEqual(distinct(Object.keys(paths).map(stem)), distinct([...ofConsole, ...routed.map(stem)]));
 });
 
 test("it has exactly the query parameters that the handlers read", () => {
@@ -61,6 +66,8 @@ test("a node answers as the file says", async (t) => {
   const scope = Scope.of(t);
   const node = await Server.start(scope, "node", { secrets: await createSecrets(scope), flags: ["--stop-grace-s=0"] });
   await node.cli.run("bucket", "create", "docs", await node.cli.file(USER_RULES));
+  const publicKey = await node.cli.file(generateKeyPairSync("ec", { namedCurve: "P-256" }).publicKey.export({ type: "spki", format: "pem" }));
+  await node.cli.run("issuer", "set", "--url=https://issuer.test", "--audience=console", `--public-key-file=${publicKey}`, "--console");
   const link = await node.cli.run("share", "folder", "docs/folder/", "--list");
   const values = { bucket: "docs", key: "folder/a.png", path: "a.png", token: link.trim().split("/").at(-2) };
   const url = (path) => path.replace(/\{(\w+)\}/g, (_, name) => values[name]);
@@ -91,7 +98,27 @@ test("a node answers as the file says", async (t) => {
   for (const method of ["get", "put", "delete"]) await expect(412, method, object, { headers: { "if-match": '"other"' } });
   for (const path of ["/minio/health/cluster", "/minio/health/cluster/read"]) await expect(412, "get", path, { query: "?maintenance=true" });
 
+  await expect(200, "get", "/_s/{bucket}/{token}/", { query: "?download" });
+
+  const upload = "/_tus/{upload}";
+  const creation = (key) => ({ headers: { ...TUS, "upload-length": "2", "upload-metadata": `bucketName ${btoa("docs")},objectName ${btoa(key)}` } });
+  const chunk = { headers: { ...TUS, "upload-offset": "0", "content-type": "application/offset+octet-stream" }, body: "a" };
+  await expect(204, "options", "/_tus");
+  await expect(409, "post", "/_tus", creation(values.key));
+  values.upload = (await expect(201, "post", "/_tus", creation("new"))).headers.get("location").split("/_tus/")[1];
+  await expect(204, "patch", upload, chunk);
+  await expect(409, "patch", upload, chunk);
+  await expect(200, "head", upload, { headers: TUS });
+  await expect(204, "delete", upload, { headers: TUS });
+  await expect(404, "head", upload, { headers: TUS });
+
   for (const [path, item] of Object.entries(paths)) {
+    if (path.startsWith("/_tus")) {
+      for (const method of METHODS.filter((method) => !item[method])) {
+        assert.equal((await node.request(method.toUpperCase(), url(path), { headers: TUS })).status, 405, `${method} ${path}`);
+      }
+      continue;
+    }
     await expect(200, "get", path);
     assert.equal((await node.request("HEAD", url(path))).status, 200, `head ${path}`);
     for (const method of METHODS.filter((method) => !item[method])) {
@@ -108,7 +135,9 @@ test("a node answers as the file says", async (t) => {
   await expect(204, "delete", object);
   for (const [method, path] of [["delete", object], ["get", object], ["get", file]]) await expect(404, method, path);
   values.token = "invalid";
-  for (const { method, path } of operations.filter(({ responses }) => responses.default)) await expect(401, method, path, { token: null });
+  for (const { method, path } of operations.filter(({ responses }) => responses.default)) {
+    await expect(401, method, path, { token: null, ...(path === "/_tus" ? creation("other") : { headers: chunk.headers }) });
+  }
 
   // A healthy node fails no probe.
   const documented = operations.flatMap(({ method, path, responses }) => Object.keys(responses).filter((status) => status !== "503").map((status) => `${method} ${path} ${status}`));
