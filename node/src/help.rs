@@ -20,7 +20,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
 
 /// The path of a command, and its examples without the program's name.
 const EXAMPLES: [(&str, &[&str]); 18] = [
-    ("put", &["put photos/cat.png cat.png", "put --recursive photos/trip/ ./trip"]),
+    ("put", &["put photos/cat.png cat.png", "put photos/trip/ --recursive ./trip"]),
     ("get", &["get photos/cat.png cat.png", "get --recursive photos/trip/ ./trip"]),
     ("ls", &["ls photos/", "ls --recursive photos/trip/"]),
     ("find", &["find photos/ --name 'beach 2026' --sort newest"]),

@@ -36,6 +36,8 @@ const SUITES: &[(&str, &[&str])] = &[
     ("node/frontend/src/http/tus/", &["tests/tus/"]),
     ("node/objects/src/multipart/resumable", &["tests/tus/"]),
     ("core/src/site/", &["tests/sites/"]),
+    ("node/frontend/src/http/folder/", &["tests/operations/folder-"]),
+    ("node/src/help", &["tests/operations/help"]),
     ("node/encryption/", &["tests/encryption/"]),
     ("node/site/", &["tests/sites/"]),
     ("node/cli/src/site", &["tests/sites/"]),
