@@ -6,7 +6,7 @@ import { Download, FolderInput, History, Pencil, Trash2, UserPlus } from "lucide
 import { useState } from "react";
 
 import { deleteTask } from "./changes/delete.js";
-import { Mover, moveTask } from "./changes/move.js";
+import { fileSharingText, Mover, moveTask } from "./changes/move.js";
 import { IconButton, NameDialog, Sheet } from "./controls.js";
 import { zipTask } from "./download.js";
 import { HistoryDialog } from "./history.js";
@@ -101,7 +101,7 @@ function RenameDialog({ library, path, onMoved, onClose }: { library: Library; p
 
   return (
     <NameDialog title="Rename" initial={nameOf(path)} onClose={onClose} onSave={rename}>
-      <p>{isFolder(path) ? "People keep their access, and links keep working." : "If it is shared on its own, that sharing stops working."}</p>
+      <p>{isFolder(path) ? "People keep their access, and links keep working." : fileSharingText(library)}</p>
     </NameDialog>
   );
 }

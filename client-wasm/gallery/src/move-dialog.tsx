@@ -5,6 +5,7 @@ import { ChevronRight, Folder, FolderPlus } from "lucide-react";
 import { useRef, useState } from "react";
 
 import { NewFolderDialog } from "./add-files.js";
+import { fileSharingText } from "./changes/move.js";
 import { closeModal, Problem, Sheet, Spinner } from "./controls.js";
 import { folderName, type Library } from "./library.js";
 import { byName } from "./listing/order.js";
@@ -61,7 +62,7 @@ export function MoveDialog({ library, paths, onMove, onClose }: Props) {
       <p>
         Everybody with access to the destination will see these files.
         {paths.some(isFolder) && " A folder keeps its people and links."}
-        {!paths.every(isFolder) && " A file that is shared on its own stops being shared."}
+        {!paths.every(isFolder) && ` ${fileSharingText(library)}`}
       </p>
       <footer className="row">
         <button type="button" className="aside" onClick={() => setCreating(true)}><FolderPlus size={18} /> New folder</button>

@@ -21,6 +21,11 @@ export function parentOf(path: string): string {
   return path.replace(/[^/]*\/?$/, "");
 }
 
+/** "image.jpg" becomes "image (2).jpg", and "Trip/" becomes "Trip (2)/". */
+export function numberedPath(path: string, number: number): string {
+  return path.replace(isFolder(path) ? /(\/)$/ : /(\.\w+)?$/, ` (${number})$1`);
+}
+
 /** Whether `path` is `outer`, or inside it. */
 export function covers(outer: string, path: string): boolean {
   return isFolder(outer) ? path.startsWith(outer) : path === outer;

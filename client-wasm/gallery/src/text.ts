@@ -35,7 +35,7 @@ export function dayText(date: Date): string {
 
 export function errorText(error: unknown): string {
   if (error instanceof UnauthenticatedError) return `Please sign out and sign in again: ${error.message}`;
-  if (error instanceof ConditionFailedError) return "This name is taken.";
+  if (error instanceof ConditionFailedError && error.currentVersion !== null) return "This name is taken.";
   if (error instanceof TooLargeError) return "This file is too large.";
   if (error instanceof QuotaExceededError) return `There is not enough space (${error.message}). The trash and earlier versions count too.`;
   return error instanceof Error ? error.message : String(error);

@@ -8,7 +8,7 @@ import { forEachPath, outcomeOf } from "./changes/batch.js";
 import { type FileTree, topOf } from "./file-tree.js";
 import { contentTypeOf } from "./kinds.js";
 import type { Outcome } from "./notices.js";
-import { isFolder } from "./paths.js";
+import { numberedPath } from "./paths.js";
 
 /** The paths of running uploads, which no listing has yet. */
 const claimed = new Set<string>();
@@ -66,10 +66,9 @@ export async function descriptionOf(file: File): Promise<Pick<PutOptions, "conte
 
 /** Phones give many photos the same name, so the second becomes "image (2).jpg". */
 function freePath(folder: string, name: string, existing: ReadonlySet<string>): string {
-  const ending = isFolder(name) ? /(\/)$/ : /(\.\w+)?$/;
   let path = folder + name;
   for (let count = 2; claimed.has(path) || existing.has(path); count++) {
-    path = folder + name.replace(ending, ` (${count})$1`);
+    path = numberedPath(folder + name, count);
   }
   return path;
 }

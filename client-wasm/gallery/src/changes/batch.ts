@@ -15,26 +15,30 @@ export interface BatchResult {
 export async function forEachPath(paths: readonly string[], change: (path: string) => Promise<unknown>): Promise<BatchResult> {
   const done: string[] = [];
   const failures: { path: string; error: unknown }[] = [];
-  const queue = paths.values();
+  await forEachItem(paths, async (path) => {
+    try {
+      await change(path);
+      done.push(path);
+    } catch (error) {
+      failures.push({ path, error });
+    }
+  });
+  return { done, failures };
+}
+
+/** Changes as many of `items` as possible, and then rejects with the first failure. */
+export async function forEachItem<Item>(items: readonly Item[], change: (item: Item) => Promise<unknown>): Promise<void> {
+  const errors: unknown[] = [];
+  const queue = items.values();
 
   async function work(): Promise<void> {
-    for (const path of queue) {
-      try {
-        await change(path);
-        done.push(path);
-      } catch (error) {
-        failures.push({ path, error });
-      }
+    for (const item of queue) {
+      await change(item).catch((error: unknown) => errors.push(error));
     }
   }
 
   await Promise.all(Array.from({ length: CHANGES_AT_ONCE }, work));
-  return { done, failures };
-}
-
-/** For a batch that is one step of a larger change. */
-export function throwIfFailed({ failures: [first] }: BatchResult): void {
-  if (first !== undefined) throw first.error;
+  if (errors.length > 0) throw errors[0];
 }
 
 /** Tells what succeeded, and names the first failure with its cause. `verb` completes "Could not …". */

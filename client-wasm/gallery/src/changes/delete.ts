@@ -2,13 +2,14 @@
 
 import type { Store } from "holdfast";
 
+import { hashesOf, historiesOf } from "../deletions.js";
 import { isOwn, type Library } from "../library.js";
 import type { Outcome, Task } from "../notices.js";
-import { isFolder, outermost } from "../paths.js";
+import { isFolder, nameOf, outermost } from "../paths.js";
 import type { Ask, Question } from "../questions.js";
 import { itemsText } from "../text.js";
-import { forEachPath, outcomeOf, throwIfFailed } from "./batch.js";
-import { type Sharing, sharingOf, unshareFile } from "./sharing.js";
+import { forEachItem, forEachPath, outcomeOf } from "./batch.js";
+import { exposureQuestion, type Sharing, sharingOf, sharingOver, unshareFile } from "./sharing.js";
 
 interface DeleteRequest {
   readonly library: Library;
@@ -40,47 +41,47 @@ export function deleteTask(request: DeleteRequest): Task {
 
 async function deleteAll({ library, paths, ask, onDeleted, onUndone }: DeleteRequest): Promise<Outcome | undefined> {
   const { store } = library;
-  const sharing = await sharingOf(library, paths);
+  const [sharing, sharingAround] = await Promise.all([sharingOf(library, paths), sharingOver(library, paths)]);
   const question = questionFor(library, paths, sharing);
   if (question !== undefined && !await ask(question)) return undefined;
 
   // "Undo" restores exactly these keys, and none that was in the trash before.
-  const keysByPath = new Map<string, readonly string[]>();
+  const hashesByPath = new Map<string, ReadonlyMap<string, string>>();
   const result = await forEachPath(paths, async (path) => {
+    const hashes = await hashesOf(store, path);
     if (isFolder(path)) {
-      keysByPath.set(path, await keysUnder(store, path));
       await store.deletePrefix(path);
     } else {
       await unshareFile(sharing, path);
-      keysByPath.set(path, await store.delete(path) ? [path] : []);
+      if (!await store.delete(path)) return;
     }
+    hashesByPath.set(path, hashes);
   });
   if (result.done.length > 0) onDeleted();
   // Somebody else may have been first.
-  const done = result.done.filter((path) => keysByPath.get(path)?.length);
+  const done = result.done.filter((path) => hashesByPath.get(path)?.size);
   if (done.length + result.failures.length === 0) return undefined;
 
   const success = `Moved ${itemsText(done)} to ${isOwn(library) ? "the" : "the owner's"} trash.`;
   const outcome = outcomeOf({ ...result, done }, { success, verb: "delete" });
 
-  async function undo(): Promise<Outcome> {
-    const restored = await forEachPath(done, (path) => undelete(store, keysByPath.get(path) ?? []));
+  async function undo(): Promise<Outcome | undefined> {
+    const present = await sharingOver(library, [...hashesByPath.values()].flatMap((hashes) => [...hashes.keys()]));
+    const added = present.filter(({ id, path }) => !sharingAround.some((earlier) => earlier.id === id && earlier.path === path));
+    if (added.length > 0 && !await ask(exposureQuestion(library, done, added))) return undefined;
+    const restored = await forEachPath(done, (path) => undelete(store, path, hashesByPath.get(path) ?? new Map()));
     onUndone();
     return outcomeOf(restored, { success: `Restored ${itemsText(restored.done)}.`, verb: "restore" });
   }
   return isOwn(library) && done.length > 0 ? { ...outcome, undo: { text: "Restoring…", run: undo } } : outcome;
 }
 
-/** Restores as many of `keys` as possible, and then rejects with the first failure. */
-export async function undelete(store: Store, keys: readonly string[]): Promise<void> {
-  throwIfFailed(await forEachPath(keys, (key) => store.trash.undelete(key)));
-}
-
 /** A delete needs no question if "Undo" brings everything back. */
 function questionFor(library: Library, paths: readonly string[], sharing: readonly Sharing[]): Question | undefined {
   const question = { title: `Delete ${itemsText(paths)} for everybody?`, action: "Move to trash" };
   if (!isOwn(library)) {
-    return { ...question, text: "Only the owner can restore files from the trash." };
+    const aboutFiles = paths.every(isFolder) ? "" : " If the owner has shared a file on its own, that sharing works again after a restore.";
+    return { ...question, text: `Only the owner can restore files from the trash.${aboutFiles}` };
   }
   if (sharing.length > 0) {
     return { ...question, text: "People lose their access, and links stop working. Restoring the files does not share them again." };
@@ -88,10 +89,14 @@ function questionFor(library: Library, paths: readonly string[], sharing: readon
   return undefined;
 }
 
-async function keysUnder(store: Store, folder: string): Promise<string[]> {
-  const keys = [];
-  for await (const { key } of store.list(folder)) {
-    keys.push(key);
-  }
-  return keys;
+/** Undeletes the keys of `hashes`, unless a key's last deletion is of other bytes by now. */
+async function undelete(store: Store, path: string, hashes: ReadonlyMap<string, string>): Promise<void> {
+  const histories = await historiesOf(store, path);
+  await forEachItem([...hashes], async ([key, hash]) => {
+    const last = histories.get(key)?.find((version) => !version.deleteMarker);
+    if (last !== undefined && !last.current && last.hash !== hash) {
+      throw new Error(`Another “${nameOf(key)}” was deleted since. Choose one in the trash.`);
+    }
+    await store.trash.undelete(key);
+  });
 }

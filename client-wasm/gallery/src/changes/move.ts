@@ -1,14 +1,15 @@
 /** Renames and moves files and folders. A folder keeps its grants and links. */
 
-import type { Store, VersionInfo } from "holdfast";
+import { ConditionFailedError, type Store } from "holdfast";
 import { renamePrefix } from "holdfast/folders";
 
+import { findRecord, hashesOf, historiesOf, purgeRecord } from "../deletions.js";
 import { folderName, isOwn, type Library } from "../library.js";
 import type { Outcome, Task } from "../notices.js";
 import { isFolder, nameOf, outermost, parentOf } from "../paths.js";
 import type { Ask } from "../questions.js";
 import { countText, errorText, itemsText } from "../text.js";
-import { forEachPath, outcomeOf, throwIfFailed } from "./batch.js";
+import { forEachItem, forEachPath, outcomeOf } from "./batch.js";
 import { type Sharing, sharingOf, unshareFile } from "./sharing.js";
 
 /** Moves paths one by one, and collects what the user should know about their side effects. */
@@ -31,15 +32,13 @@ export class Mover {
 
   /** Resolves to false if the user declines to merge two folders. A file never replaces another. */
   async move({ from, to }: { from: string; to: string }): Promise<boolean> {
-    if (!isFolder(from)) {
-      await this.#moveFile(from, to);
-    } else if (await this.#mayMoveFolderTo(to)) {
-      await this.#moveFolder(from, to);
-    } else {
-      return false;
-    }
-    if (isOwn(this.#library)) {
-      await this.#purgeCopies(from, to).catch((error: unknown) => this.#remarks.add(`Copies remain in the trash: ${errorText(error)}`));
+    if (isFolder(from) && !await this.#mayMoveFolder(from, to)) return false;
+    const originals = isOwn(this.#library) ? await currentVersionIds(this.#library.store, from) : new Map<string, string>();
+    await (isFolder(from) ? this.#moveFolder(from, to) : this.#moveFile(from, to));
+    if (originals.size > 0) {
+      await this.#purgeOriginals({ from, to, originals }).catch((error: unknown) => {
+        this.#remarks.add(`Copies remain in the trash: ${errorText(error)}`);
+      });
     }
     return true;
   }
@@ -58,9 +57,12 @@ export class Mover {
   }
 
   /** Merging also continues an interrupted move. */
-  async #mayMoveFolderTo(to: string): Promise<boolean> {
+  async #mayMoveFolder(from: string, to: string): Promise<boolean> {
     const { objects } = await this.#library.store.listPage(to, { pageSize: 1 });
     if (objects.length === 0) return true;
+    await renamePrefix(this.#library.store, from, to, { dryRun: true }).catch((error: unknown) => {
+      throw error instanceof ConditionFailedError ? mergeError(error, to) : error;
+    });
     return this.#ask({
       title: `Merge with “${nameOf(to)}”?`,
       text: "A folder of this name exists. Everybody with access to it will see these files.",
@@ -79,26 +81,29 @@ export class Mover {
   }
 
   /**
-   * A move leaves each old key in the trash, where it would look deleted and count towards the quota. This purges the keys
-   * whose only version is now at the new path. A key with earlier versions stays, because those do not move.
+   * A move leaves each old key in the trash, where it would look deleted and count towards the quota. This purges the versions
+   * that were moved, and nothing that was in the trash before. A file with earlier versions stays, because those do not move.
    */
-  async #purgeCopies(from: string, to: string): Promise<void> {
+  async #purgeOriginals({ from, to, originals }: { from: string; to: string; originals: ReadonlyMap<string, string> }): Promise<void> {
     const { store } = this.#library;
     const histories = await historiesOf(store, from);
     const movedHashes = await hashesOf(store, to);
-    throwIfFailed(await forEachPath([...histories.keys()], async (key) => {
-      const [marker, version, ...earlier] = histories.get(key) ?? [];
-      if (!marker?.deleteMarker || version === undefined || version.deleteMarker) return;
-      if (version.hash !== movedHashes.get(to + key.slice(from.length))) return;
-      if (earlier.length > 0) {
+    await forEachItem([...originals], async ([key, versionId]) => {
+      const record = findRecord(histories.get(key), versionId);
+      if (record === undefined || record.file.hash !== movedHashes.get(to + key.slice(from.length))) return;
+      if (record.earlier.length > 0 && !isFolder(key)) {
         this.#remarks.add("Earlier versions are in the trash, under the old name.");
         return;
       }
-      // By id, so that a concurrent upload is safe. The marker goes last, or the file would reappear.
-      await store.versions.purge(key, version.versionId);
-      await store.versions.purge(key, marker.versionId);
-    }));
+      await purgeRecord(store, record);
+    });
   }
+}
+
+/** What a move does to the sharing of single files. Only the owner can end it. */
+export function fileSharingText(library: Library): string {
+  if (isOwn(library)) return "A file that is shared on its own stops being shared.";
+  return "If the owner has shared a file on its own, that sharing stays on the old name, and works again if the file returns there.";
 }
 
 interface MoveRequest {
@@ -129,22 +134,19 @@ async function moveAll({ library, paths, target, ask, onMoved }: MoveRequest): P
   return outcomeOf({ done: moved, failures }, { success, verb: "move" });
 }
 
-/** The versions of a file, or of each file in a folder, newest first. */
-async function historiesOf(store: Store, path: string): Promise<Map<string, VersionInfo[]>> {
-  const histories = new Map<string, VersionInfo[]>();
-  for await (const version of isFolder(path) ? store.versions.listAll(path) : store.versions.list(path)) {
-    const history = histories.get(version.key) ?? [];
-    history.push(version);
-    histories.set(version.key, history);
-  }
-  return histories;
+/** Explains why a node refuses to merge a folder into `to`. */
+function mergeError(cause: ConditionFailedError, to: string): Error {
+  const reason = cause.currentVersion === null
+    ? `its people and links would also reach the files that are already in “${nameOf(to)}”. Stop sharing it first, or choose another name.`
+    : `“${nameOf(to)}” has a different file of the same name${cause.key && !isFolder(cause.key) ? `, “${nameOf(cause.key)}”` : ""}. Rename one of the two first.`;
+  return new Error(`This folder cannot be merged: ${reason}`, { cause });
 }
 
-/** The hash of a file, or of each file in a folder, by key. */
-async function hashesOf(store: Store, path: string): Promise<Map<string, string>> {
-  const hashes = new Map<string, string>();
-  for await (const object of isFolder(path) ? store.list(path) : [await store.head(path)]) {
-    if (object !== null) hashes.set(object.key, object.hash);
+/** The current version of a file, or of each key in a folder. */
+async function currentVersionIds(store: Store, path: string): Promise<Map<string, string>> {
+  const ids = new Map<string, string>();
+  for (const [key, [newest]] of await historiesOf(store, path)) {
+    if (newest?.deleteMarker === false) ids.set(key, newest.versionId);
   }
-  return hashes;
+  return ids;
 }
