@@ -50,6 +50,13 @@ export class Account {
     }
   }
 
+  async delete(...paths: string[]): Promise<void> {
+    for (const path of paths) {
+      const response = await fetch(this.#urlOf(path), { method: "DELETE", headers: this.#headers });
+      assert(response.ok, await response.text());
+    }
+  }
+
   /** Each file's text, or null if there is no such file. */
   read(...paths: string[]): Promise<(string | null)[]> {
     return Promise.all(paths.map(async (path) => {
