@@ -193,8 +193,9 @@ test("history on a secured node", async (t) => {
     await store.delete("contract.txt");
     await page.goto(`${url}#/trash/docs`);
     await tab.click("Empty trash");
+    await tab.sees("Empty the trash of 2 files?");
     await tab.click("Empty trash");
-    await tab.sees("Stopped: 1 item purged");
+    await tab.sees("Stopped: 1 file purged");
     await tab.confirm("Close");
     await tab.click("History of contract.txt");
     await onVersion(1, "Retention and legal hold");

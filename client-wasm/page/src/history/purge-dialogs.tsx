@@ -6,7 +6,7 @@ import { KeyList } from "../files/key-list.js";
 import { formatTally, NOTHING, tallyOf, totalOf } from "../files/tally.js";
 import { useSession } from "../session/session.js";
 import { ActionDialog } from "../ui/dialog.js";
-import { formatTime, plural } from "../ui/format.js";
+import { formatTime } from "../ui/format.js";
 import { Facts } from "../ui/layout.js";
 import { purgeKeys } from "./bulk.js";
 import { activeRetention, BypassCheckbox, LockBadges, useHasLock } from "./locks.js";
@@ -39,31 +39,35 @@ export function PurgeVersionDialog({ store, version, onChanged, onClose }: Props
   );
 }
 
-/** Without `entries` it empties the trash under the prefix. */
-export function PurgeTrashDialog({ store, prefix, entries, onChanged, onClose }: Props & { prefix: string; entries?: TrashEntry[] }) {
+interface TrashProps extends Props {
+  /** Nothing else is purged, not even a file that was deleted after these were listed. */
+  entries: TrashEntry[];
+  /** `empty` words the dialog for the whole trash, and `empty-part` for the start of one that is too long. */
+  purpose: "purge" | "empty" | "empty-part";
+}
+
+export function PurgeTrashDialog({ store, entries, purpose, onChanged, onClose }: TrashProps) {
   const [purged, setPurged] = useState(NOTHING);
-  // Emptying the trash reports no keys, so its count includes folder markers.
-  const [emptied, setEmptied] = useState(0);
   const [bypassGovernance, setBypass] = useState(false);
   const hasLock = useHasLock(store.bucket);
-  const purge = (signal: AbortSignal) =>
-    entries
-      ? purgeKeys(store, entries, bypassGovernance, { signal, onDone: (key) => setPurged((before) => tallyOf([key], before)) })
-      : store.trash.empty(prefix, { signal, bypassGovernance, all: true, onProgress: (soFar) => setEmptied(emptied + soFar.purged) });
+  const onDone = (key: string) => setPurged((before) => tallyOf([key], before));
+  const count = formatTally(tallyOf(entries));
   return (
     <ActionDialog
-      title={entries ? `Purge ${formatTally(tallyOf(entries))}?` : `Empty the trash of ${store.bucket}/${prefix}?`}
-      confirm={entries ? "Purge" : "Empty trash"}
+      title={purpose === "purge" ? `Purge ${count}?` : `Empty the trash of ${count}?`}
+      confirm={purpose === "purge" ? "Purge" : "Empty trash"}
       tone="danger"
-      progress={totalOf(purged) + emptied > 0 && `${entries ? formatTally(purged) : plural(emptied, "item")} purged`}
-      action={(signal) => purge(signal).finally(onChanged)}
+      progress={totalOf(purged) > 0 && `${formatTally(purged)} purged`}
+      action={(signal) => {
+        // Another attempt passes over the keys that are gone, and counts them again.
+        setPurged(NOTHING);
+        return purgeKeys(store, entries, bypassGovernance, { signal, onDone }).finally(onChanged);
+      }}
       onClose={onClose}
     >
-      {entries && <KeyList keys={entries.map(({ key }) => key)} />}
-      <p>
-        {entries ? "All their versions are removed." : "Every deleted file here is removed with all its versions, also in subfolders."}{" "}
-        This cannot be undone.
-      </p>
+      <KeyList keys={entries.map(({ key }) => key)} />
+      <p>All their versions are removed, including those of earlier files with the same names. This cannot be undone.</p>
+      {purpose === "empty-part" && <p>The trash holds more than these. Empty it again for the rest.</p>}
       {hasLock && <BypassCheckbox checked={bypassGovernance} onValue={setBypass} />}
     </ActionDialog>
   );

@@ -22,6 +22,8 @@ import { VersionList } from "./version-list.js";
 import { IfVersioned } from "./versioning.js";
 
 const ENTRIES_MAX = 200;
+/** The most entries that "Empty trash" lists and purges at a time. */
+const EMPTIED_MAX = 10_000;
 
 interface Props {
   store: Store;
@@ -67,7 +69,13 @@ function Trash({ store, prefix }: Props) {
   const selected = entries.filter(({ key }) => selection.has(key));
   const onClose = () => setDialog(undefined);
   const modal = { store, prefix, onChanged, onClose };
-  const onPurge = (targets: TrashEntry[]) => setDialog(<PurgeTrashDialog {...modal} entries={targets} />);
+  const onPurge = (targets: TrashEntry[]) => setDialog(<PurgeTrashDialog {...modal} entries={targets} purpose="purge" />);
+  // A trash that is longer than the table is listed first, so that the dialog counts what it will purge.
+  const empty = useMutation({
+    mutationFn: async () =>
+      query.data?.hasMore ? firstItems(store.trash.list(prefix, { pageSize: ENTRIES_MAX }), EMPTIED_MAX) : { items: entries, hasMore: false },
+    onSuccess: ({ items, hasMore }) => setDialog(<PurgeTrashDialog {...modal} entries={items} purpose={hasMore ? "empty-part" : "empty"} />),
+  });
   const onHistory = (key: string) =>
     setDialog(
       <InfoDialog title={`History of ${key}`} onClose={onClose}>
@@ -82,7 +90,7 @@ function Trash({ store, prefix }: Props) {
           Refresh
         </Button>
       </div>
-      <ErrorNotice error={undelete.error} />
+      <ErrorNotice error={undelete.error ?? empty.error} />
       {undelete.isSuccess && <Notice tone="good">{formatTally(tallyOf(undelete.variables))} undeleted.</Notice>}
       {entries.length > 0 && (
         <div className="row wrap filters trash-actions">
@@ -103,7 +111,9 @@ function Trash({ store, prefix }: Props) {
           ) : (
             <div className="row">
               <Button onClick={() => setDialog(<UndeleteAllDialog {...modal} />)}>Undelete all</Button>
-              <Button onClick={() => setDialog(<PurgeTrashDialog {...modal} />)}>Empty trash</Button>
+              <Button busy={empty.isPending} onClick={() => empty.mutate()}>
+                Empty trash
+              </Button>
             </div>
           )}
         </div>
