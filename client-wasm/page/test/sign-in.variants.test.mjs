@@ -73,8 +73,16 @@ test("roles come from the claims of one issuer", async (t) => {
     await page.reload();
     await tab.sees("No access keys yet");
     await admin.setIssuer({ ...staff, admin: [] });
-    await page.reload();
+    await tab.click("Issuers", "link");
     await tab.sees("Data access");
+    assert.deepEqual(await views(), ["Files", "Links", "Grants"]);
+  });
+
+  await tab.step("a long name stays on one line of the sidebar", async () => {
+    const name = page.locator(".account strong");
+    const before = await name.boundingBox();
+    await name.evaluate((element) => element.replaceChildren("olga.operator@subsidiary.example.com"));
+    assert.equal((await name.boundingBox())?.height, before?.height);
   });
 });
 

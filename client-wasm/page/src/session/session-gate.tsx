@@ -35,9 +35,10 @@ export function SessionGate({ providerResponse, children }: Props) {
   }, []);
   const signIn = useCallback(
     async (credential: Credential) => {
-      const session = await openSession(credential, signOut);
+      const show = (session: Session) => setState({ kind: "signed-in", session });
+      const session = await openSession(credential, { onEnd: signOut, onRoleChanged: show });
       if (typeof credential === "string") savedToken.write(credential);
-      setState({ kind: "signed-in", session });
+      show(session);
     },
     [signOut],
   );

@@ -24,7 +24,7 @@ export interface Session {
   readonly queries: QueryClient;
   readonly uploads: UploadQueue;
   store(bucket: string): Store;
-  /** Signs out if the error says that the token is no longer valid. */
+  /** Signs out if the error says that the token is no longer valid, and checks the role again after a refusal. */
   onError(error: unknown): void;
   signOut(): void;
 }
@@ -37,8 +37,14 @@ export function useSession(): Session {
   return session;
 }
 
+interface SessionEvents {
+  onEnd(reason?: Error): void;
+  /** The token has another role now. `session` replaces the earlier one. */
+  onRoleChanged(session: Session): void;
+}
+
 /** Rejects with `unauthenticated` if the cluster refuses the token, or needs one. */
-export async function openSession(credential: Credential, onEnd: (reason?: Error) => void): Promise<Session> {
+export async function openSession(credential: Credential, { onEnd, onRoleChanged }: SessionEvents): Promise<Session> {
   const person = typeof credential === "object" ? credential : undefined;
   const token = typeof credential === "object" ? credential.token : credential;
   const admin = new Admin({ endpoints: ENDPOINT, token });
@@ -58,7 +64,19 @@ export async function openSession(credential: Credential, onEnd: (reason?: Error
     for (const each of stores.values()) void each.close();
     onEnd(reason);
   };
+  let isCheckingRole = false;
+  const checkRole = async (): Promise<void> => {
+    if (isCheckingRole || session.role === "data") return;
+    isCheckingRole = true;
+    // If the check fails, the view still shows the refusal, and the next one checks again.
+    const present = await probe(admin).catch(() => session);
+    isCheckingRole = false;
+    if (hasEnded || present.role === session.role) return;
+    session = { ...session, ...present };
+    onRoleChanged(session);
+  };
   const onError = (error: unknown): void => {
+    if (codeOf(error) === "forbidden") void checkRole();
     if (codeOf(error) === "unauthenticated") end(reworded("Your token has expired or was revoked. Sign in again.", error));
   };
   const queries = new QueryClient({
@@ -81,7 +99,7 @@ export async function openSession(credential: Credential, onEnd: (reason?: Error
     // A Store's calls wait only 30 s for their token.
     void queries.refetchQueries({ type: "active", predicate: ({ state }) => codeOf(state.error) === "timeout" });
   });
-  return {
+  let session: Session = {
     ...access,
     hasToken: token !== undefined,
     person,
@@ -93,6 +111,7 @@ export async function openSession(credential: Credential, onEnd: (reason?: Error
     onError,
     signOut: () => end(),
   };
+  return session;
 }
 
 /** No call describes a token, so its role is inferred. That only chooses the views: the nodes enforce access. */

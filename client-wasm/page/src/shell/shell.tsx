@@ -89,9 +89,9 @@ export function Shell() {
             <NavLink key={each} view={each} isCurrent={each === view} onClick={() => setMenuOpen(false)} />
           ))}
         </nav>
-        <div className="account row">
+        <div className="account row wrap">
+          {person && <strong title={person.name}>{person.name}</strong>}
           <div className="grow">
-            {person && <strong>{person.name}</strong>}
             <div>{hasToken ? ROLES[role] : "No authentication"}</div>
             <a className="muted" href="_console/licenses.txt" target="_blank" rel="noopener">
               Licenses
