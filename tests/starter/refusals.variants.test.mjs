@@ -124,7 +124,12 @@ test("a deploy keeps the settings of others, and updates its own", async (t) => 
   await assertKept(/already holds objects/);
   outputOf(await app.deploy("--overwrite"));
   app.configure({ domain: "second.localhost", siteBucket: "second-site" });
+  const rules = app.read("rules.toml");
+  app.write("rules.toml", `${rules}${PUBLIC_RULE}`);
   await assertKept(/belongs to the app at app\.localhost/);
+  app.write("rules.toml", rules);
+  // With identical rules the second app shares the bucket, and the first can still change them below.
+  outputOf(await app.deploy());
   app.configure({ domain: "app.localhost", siteBucket: "my-app-site" });
 
   await cli.run("site", "deploy", app.path("dist"), "my-app-site", "--domain=app.localhost,www.localhost");
@@ -138,11 +143,27 @@ test("a deploy keeps the settings of others, and updates its own", async (t) => 
   await assertKept(/edited outside/);
 });
 
-test("a deploy whose domain serves something else reports no success", async (t) => {
+test("a deploy shows the warnings of its rules, and advice that works for a changed domain", async (t) => {
   const app = await App.prepare(Scope.of(t));
-  app.write("public/_redirects", "/ /elsewhere 302!\n");
+  app.write("rules.toml", `${app.read("rules.toml")}\n[grants]\ngroups = ["user_metadata.teams"]\n`);
+  assert.match(outputOf(await app.deploy()), /warning: .*user_metadata/);
+
+  app.configure({ domain: "new.localhost" });
+  const output = outputOf(await app.deploy("--overwrite"));
+  const [, advice] = /run this afterwards: holdfast (.*)/.exec(output) ?? assert.fail(output);
+  await app.node.cli.run(...advice.split(" ").map((word) => (word === "dist" ? app.path(word) : word)));
+  app.write("rules.toml", `${app.read("rules.toml")}${PUBLIC_RULE}`);
+  outputOf(await app.deploy());
+  assert.match(await app.node.cli.run("bucket", "show", "my-app-site"), /new\.localhost.*app\.localhost/s);
+});
+
+test("a deploy may redirect its start page, but reports no success if the domain serves none of its files", async (t) => {
+  const app = await App.prepare(Scope.of(t));
+  app.write("public/_redirects", "/ /photos 302!\n");
+  assert.match(outputOf(await app.deploy()), /The app is live/);
+  app.write("public/_redirects", "/* https://elsewhere.localhost/ 302!\n");
   const result = await app.deploy();
-  assertFails(result, /does not serve the new page \(status 302\).*not confirmed/s);
+  assertFails(result, /does not serve the new page \(status 302, to https:.*public\/_redirects.*not confirmed/s);
   assert.doesNotMatch(result.stdout, /The app is live/);
 });
 

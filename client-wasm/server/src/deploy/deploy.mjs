@@ -66,7 +66,10 @@ async function apply({ settings, server, plan }) {
     console.log("Added the issuer.");
   }
   if (plan.setsRules) {
-    await server.setRules(plan.config, { isDryRun: false });
+    const { warnings } = await server.setRules(plan.config, { isDryRun: false });
+    for (const warning of warnings) {
+      if (!plan.description.includes(warning)) console.error(`warning: ${warning}`);
+    }
     console.log(`Applied ${RULES_FILE} to the bucket "${settings.bucket}".`);
   }
   const { stdout } = await server.deploySite({ isNewDomain: plan.isNewDomain, isDryRun: false });

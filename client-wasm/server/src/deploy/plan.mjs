@@ -1,8 +1,9 @@
 // Compares an app with its server, and describes what a deploy would change. Nothing here writes to the server.
 
+import { BUILD_FOLDER } from "./build.mjs";
 import { ISSUER_NAME, RULES_FILE } from "./server.mjs";
 import { SETTINGS_FILE, siteUrl, tokenAudience } from "./settings.mjs";
-import { signerOf, signRules } from "./signature.mjs";
+import { signerOf, signRules, unsigned } from "./signature.mjs";
 
 /** @import { Bucket, Issuer, Output, Review, Server } from "./server.mjs" */
 /** @import { Settings } from "./settings.mjs" */
@@ -43,7 +44,7 @@ export async function makePlan(server, settings, rules) {
   const files = buckets.find(({ name }) => name === settings.bucket);
   const site = buckets.find(({ name }) => name === settings.siteBucket);
   const isNewDomain = !site || !servesDomain(site, settings.domain);
-  const config = signRules(rules, settings.domain);
+  const config = files && isSharedWithOtherApp(files, { buckets, settings, rules }) ? files.config : signRules(rules, settings.domain);
   const review = await server.setRules(config, { isDryRun: true });
   const sitePreview = await server.deploySite({ isNewDomain, isDryRun: true });
 
@@ -53,7 +54,7 @@ export async function makePlan(server, settings, rules) {
   const description = [
     section(`Issuer ${settings.issuer}`, issuer ? [] : describeNewIssuer(buckets, settings)),
     section(`Bucket "${settings.bucket}", from ${RULES_FILE}`, describeRules(review)),
-    section(`Site ${siteUrl(settings)}, in the bucket "${settings.siteBucket}"`, describeSite(sitePreview)),
+    section(`Site ${siteUrl(settings)}, in the bucket "${settings.siteBucket}"`, describeSite(sitePreview, settings)),
     section("Public, without sign-in", [
       "every file of the site, also in its kept earlier releases",
       ...publishing.map((change) => `NEWLY PUBLIC in "${settings.bucket}": ${change}`),
@@ -98,10 +99,21 @@ function servesDomain({ config }, domain) {
   return list.toLowerCase().split(/["']/).includes(domain);
 }
 
+/**
+ * Whether another app's site has deployed the same rules to the bucket. They then keep its signature, so that it can still change them.
+ * @param {Bucket} bucket
+ * @param {{ buckets: Bucket[], settings: Settings, rules: string }} app
+ */
+function isSharedWithOtherApp({ config }, { buckets, settings, rules }) {
+  const signer = signerOf(config);
+  if (signer === undefined || unsigned(config) !== rules) return false;
+  return buckets.some((other) => other.name !== settings.siteBucket && servesDomain(other, signer));
+}
+
 /** @param {Bucket} bucket @param {Settings} settings @param {string} rules */
 function ruleConflicts({ name, config, created }, { domain }, rules) {
   const signer = signerOf(config);
-  if (signer === domain || config === rules) return [];
+  if (signer === domain || unsigned(config) === rules) return [];
   if (signer) return [`the bucket "${name}" belongs to the app at ${signer}`];
   if (created === null) return [`the bucket "${name}" already holds objects, and the rules would apply to them`];
   return [`the settings of the bucket "${name}" were written or edited outside \`npm run deploy\``];
@@ -123,13 +135,16 @@ function describeRules({ changes, warnings }) {
   return [...changes, ...lasting.map((warning) => `warning: ${warning}`)];
 }
 
-/** @param {Output} preview */
-function describeSite({ stdout, stderr }) {
+/** @param {Output} preview @param {Settings} settings */
+function describeSite({ stdout, stderr }, { siteBucket }) {
   /** @param {string} text */
   const linesOf = (text) => text.split("\n").filter(Boolean).map((line) => line.replace(/^would /, ""));
   const files = linesOf(stdout);
   const hidden = files.length - FILES_SHOWN_MAX;
-  return [...linesOf(stderr), ...files.slice(0, FILES_SHOWN_MAX), ...(hidden > 0 ? [`and ${hidden} more files`] : [])];
+  // `npm run deploy` has no --domain, but keeps the further domains that the command has given a site.
+  const advice = `To keep it, run this afterwards: holdfast site deploy ${BUILD_FOLDER} ${siteBucket} --fallback index.html --domain`;
+  const warnings = linesOf(stderr).map((line) => line.replace("To keep it: --domain", advice));
+  return [...warnings, ...files.slice(0, FILES_SHOWN_MAX), ...(hidden > 0 ? [`and ${hidden} more files`] : [])];
 }
 
 /** @param {string} title @param {string[]} lines */

@@ -2,14 +2,16 @@
 
 import { lookup } from "node:dns/promises";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { get as getHttp } from "node:http";
 import { get as getHttps } from "node:https";
+import { join, sep } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { rootCertificates } from "node:tls";
 
 import { HOST } from "../options.mjs";
+import { BUILD_FOLDER } from "./build.mjs";
 import { SETTINGS_FILE, siteUrl } from "./settings.mjs";
 
 /** @import { IncomingMessage } from "node:http" */
@@ -19,6 +21,8 @@ const REQUEST_TIMEOUT_MS = 15_000;
 /** An ACME order normally takes some seconds. */
 const CERTIFICATE_WAIT_MS = 120_000;
 const CERTIFICATE_POLL_MS = 1000;
+/** How many other files to try if `_redirects` takes the start page elsewhere. */
+const OTHER_FILES_MAX = 20;
 /** Node.js's codes for a handshake that fails, as one does while the server has no certificate for the name. */
 const HANDSHAKE_ERROR = /^(EPROTO|ECONNRESET|ERR_TLS_|ERR_SSL_)/;
 
@@ -53,17 +57,38 @@ export async function checkDomain({ domain }) {
 }
 
 /**
- * Throws unless the domain serves `index`.
+ * Throws unless the domain serves `index`, or another file of the build if `_redirects` may have changed the start page.
  * @param {Settings} settings
  * @param {{ index: Buffer, isNewDomain: boolean }} expected A new domain may have to wait for its certificate.
  */
 export async function checkSite(settings, { index, isNewDomain }) {
   const url = siteUrl(settings);
   const waitMs = isNewDomain && url.protocol === "https:" ? CERTIFICATE_WAIT_MS : 0;
-  const { status, body } = await downloadWhenCertified(url, settings, waitMs);
-  if (status !== 200 || !body.equals(index)) {
-    throw new Error(`${url} does not serve the new page (status ${status}). The domain must lead to the server, and a proxy must pass \`Host\` on.`);
+  const { status, location, body } = await downloadWhenCertified(url, settings, waitMs);
+  if (status === 200 && body.equals(index)) return;
+  const hasRedirects = existsSync(join(BUILD_FOLDER, "_redirects"));
+  if (hasRedirects && (await servesOtherFile(settings))) return;
+
+  const answer = location === undefined ? `status ${status}` : `status ${status}, to ${location}`;
+  const advice = "domain must lead to the server, and a proxy must pass `Host` on";
+  throw new Error(
+    `${url} does not serve the new page (${answer}). ` +
+      (hasRedirects ? `Check whether a rule of public/_redirects hides all of the app's files. Otherwise, the ${advice}.` : `The ${advice}.`),
+  );
+}
+
+/** Whether the domain serves a file of the build under its own path. No redirect is followed. @param {Settings} settings */
+async function servesOtherFile(settings) {
+  const names = readdirSync(BUILD_FOLDER, { recursive: true, encoding: "utf8" });
+  const files = names.filter((name) => statSync(join(BUILD_FOLDER, name)).isFile());
+  // Vite's assets are named after their content, so they say the most about which build is live.
+  const candidates = [...files.filter((name) => name.startsWith(`assets${sep}`)), "index.html"];
+  for (const name of candidates.slice(-OTHER_FILES_MAX)) {
+    const url = new URL(name.split(sep).map(encodeURIComponent).join("/"), siteUrl(settings));
+    const { status, body } = await downloadWhenCertified(url, settings, 0);
+    if (status === 200 && body.equals(readFileSync(join(BUILD_FOLDER, name)))) return true;
   }
+  return false;
 }
 
 /** @param {URL} url @param {Settings} settings @param {number} waitMs */
@@ -95,7 +120,7 @@ async function download(url, { caFile }) {
     ...(caFile && { ca: [...rootCertificates, readFileSync(caFile, "utf8")] }),
   });
   const [response] = /** @type {[IncomingMessage]} */ (await once(request, "response"));
-  return { status: response.statusCode, body: await buffer(response) };
+  return { status: response.statusCode, location: response.headers.location, body: await buffer(response) };
 }
 
 /** Browsers send names below `localhost` to loopback, but not every system's resolver does. @param {string} name */

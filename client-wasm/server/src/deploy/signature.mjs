@@ -10,6 +10,11 @@ export function signRules(rules, domain) {
   return `${rules}\n# Deployed for ${domain}, checksum ${checksum}\n`;
 }
 
+/** The settings without a deploy's comment. @param {string} config */
+export function unsigned(config) {
+  return SIGNED.exec(config)?.groups?.rules ?? config;
+}
+
 /** The domain whose deploy wrote these settings. Undefined if none did, or if they were edited since. @param {string} config */
 export function signerOf(config) {
   const { rules, domain } = SIGNED.exec(config)?.groups ?? {};
