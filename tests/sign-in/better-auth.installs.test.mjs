@@ -173,9 +173,10 @@ test("the Better Auth guide", async (t) => {
     assert.equal(who.email_problem, "the token's claim emailVerified is not true");
   });
 
-  await t.test("an anonymous user matches ordinary rules, until they test isAnonymous", async () => {
+  await t.test("the first rules exclude anonymous users, and those for guests keep the first rule", async () => {
     const guest = await app.openSession("sign-in/anonymous", {});
-    assert.equal(await app.statusOfPut(`users/${guest.id}/before`, guest.token), 200);
+    assert.equal(await app.statusOfPut(`users/${guest.id}/before`, guest.token), 403);
+    assert(guestRules.includes(rules.trim()), "an edited rule would suspend its grants");
 
     app.write("rules.toml", guestRules);
     await app.asAdmin(applyGuestRules);
