@@ -10,7 +10,7 @@ import { Scope } from "../harness/scope.mjs";
 import { assertFails, Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
 import { scene } from "../images/pictures.mjs";
-import { assertServes, deploy, pageOf, release, scriptOf, storedReleases, visit } from "./sites.mjs";
+import { assertServes, build, deploy, pageOf, release, scriptOf, storedReleases, visit } from "./sites.mjs";
 
 const PAY = "ann,5000\n";
 const LOGO = "assets/logo.3f2a9c1b.png";
@@ -27,25 +27,27 @@ test("a file that was published by mistake", async (t) => {
   const [first] = await storedReleases(node);
   const folder = `www/releases/${first}`;
 
-  /** The script shows that each route works, so that only the file is refused. */
-  async function assertOnlyAssetsArePublic() {
+  // A file outside the releases shows that each route works.
+  await node.put("www/other.png", picture);
+
+  async function assertReleaseIsWithheld() {
     for (const root of ["/o/", "/"]) {
-      for (const form of [folder, `${folder}.gz`]) {
-        assert.equal(await statusOf(`${root}${form}/${scriptOf(1)}`), 200, root + form);
-        assert.equal(await statusOf(`${root}${form}/pay.csv`), root === "/" ? 403 : 401, root + form);
+      assert.equal(await statusOf(`${root}www/other.png`), 200, root);
+      for (const key of [folder, `${folder}.gz`].flatMap((form) => [`${form}/pay.csv`, `${form}/${scriptOf(1)}`])) {
+        assert.equal(await statusOf(`${root}${key}`), root === "/" ? 403 : 401, root + key);
       }
     }
-    assert.equal(await stranger.run("get", `${folder}/${scriptOf(1)}`), "// 1");
+    await stranger.run("stat", "www/other.png");
     assertFails(await stranger.attempt("get", `${folder}/pay.csv`), /pay\.csv/, 6);
     // The administrator's request puts the variant into the node's cache.
     assert.equal((await node.request("GET", `/o/${folder}/passport.png?width=32`)).status, 200);
     assert.equal(await statusOf(`/o/${folder}/passport.png?width=32`), 401);
-    assert.equal(await statusOf(`/o/${folder}/${LOGO}?width=32`), 200);
+    assert.equal(await statusOf("/o/www/other.png?width=32"), 200);
   }
 
   await t.test("is served only at the domain while its release is live", async () => {
     await assertServes(node, "/pay.csv", 200, PAY);
-    await assertOnlyAssetsArePublic();
+    await assertReleaseIsWithheld();
   });
 
   await t.test("is gone from the domain, /o/, S3, gRPC and resizing after the next deploy", async () => {
@@ -54,7 +56,7 @@ test("a file that was published by mistake", async (t) => {
     for (const path of ["/pay.csv", "/passport.png", "/passport.png?width=32", `/releases/${first}/pay.csv`]) {
       for (const headers of callers) await assertServes(node, path, 404, NOT_FOUND, headers);
     }
-    await assertOnlyAssetsArePublic();
+    await assertReleaseIsWithheld();
     await assertServes(node, `/${scriptOf(1)}`, 200, "// 1");
     assert(picture.equals((await visit(node, `/${LOGO}`)).bytes));
   });
@@ -73,8 +75,8 @@ test("a file that was published by mistake", async (t) => {
     assertFails(await neighbour.attempt("cp", `${folder}/pay.csv`, "other/pay.csv"), /may not read/, 6);
     const store = new Store({ bucket: "www", endpoints: node.url, token });
     scope.defer(() => store.close());
-    const signer = await store.signer("releases/");
-    assert.equal((await fetch(signer.url(`releases/${first}/${scriptOf(1)}`))).status, 200);
+    const signer = await store.signer("");
+    assert.equal((await fetch(signer.url("other.png"))).status, 200);
     assert.equal((await fetch(signer.url(`releases/${first}/pay.csv`))).status, 403);
     assert.equal((await fetch(`${signer.folderUrl("releases/")}${first}/pay.csv`)).status, 403);
   });
@@ -96,8 +98,39 @@ test("a file that was published by mistake", async (t) => {
     assertFails(await node.cli.attempt("site", "rollback", "www", "1"), /no such earlier release/, 3);
   });
 
-  await t.test("would be public without [website], which bucket set warns of", async () => {
-    const { warnings } = await node.json("bucket", "set", "www", await node.cli.file("public_read = true"), "--dry-run");
-    assert.match(warnings.join(), /all files of the kept releases are public/);
+  await t.test("stays withheld when a restore or an interrupted drop has left it, until a drop repeats", async () => {
+    await node.put(`${folder}/${scriptOf(1)}`, "// 1");
+    assert.equal(await statusOf(`/o/${folder}/${scriptOf(1)}`), 401);
+    await assertServes(node, `/${scriptOf(1)}`, 404, NOT_FOUND);
+    assert.match(await node.cli.run("site", "drop", "www", "1"), /leftover files of release 1/);
   });
+
+  await t.test("is not supplied by the bucket's root once the first release is dropped", async () => {
+    await node.put("www/keys.js", "secret");
+    await assertServes(node, "/keys.js", 404, NOT_FOUND);
+  });
+
+  await t.test("stays withheld when the bucket is no website any more", async () => {
+    const [live] = await storedReleases(node);
+    await node.cli.run("bucket", "set", "www", await node.cli.file("public_read = true"));
+    assert.equal(await statusOf(`/o/www/releases/${live}/index.html`), 401);
+  });
+});
+
+test("a bucket's [[public]] tables and its root's files, at the first deploy", async (t) => {
+  const scope = Scope.of(t);
+  const node = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+  const table = (effect, key) => `[[public]]\n${effect} = ["read"]\nkeys = ["${key}"]\n`;
+  const folder = build(scope, { ...release(1), "drafts/a.html": "draft" });
+
+  await node.cli.run("bucket", "set", "www", await node.cli.file(table("allow", "*.jpg")));
+  assertFails(await node.cli.attempt("site", "deploy", folder, "www"), /do not let visitors read index\.html/, 2);
+
+  await node.cli.run("bucket", "set", "www", await node.cli.file(table("allow", "*") + table("deny", "drafts/*")));
+  await node.put("www/pay.csv", PAY);
+  const { stderr } = await node.cli.attempt("site", "deploy", folder, "www");
+  assert.match(stderr, /keep visitors from 1 of the files, such as drafts\/a\.html/);
+  assert.match(stderr, /such as "pay\.csv", stay public/);
+  await assertServes(node, "/", 200, pageOf(1));
+  assert.equal((await visit(node, "/drafts/a.html")).status, 401);
 });

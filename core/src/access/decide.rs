@@ -60,13 +60,16 @@ pub enum Miss<'a> {
 
 /// Decides an action. Of several rules that allow it, one without `owner` counts, and then the one with the largest quota.
 pub fn decide(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
-    let is_withheld =
-        policy.website.is_some() && action.verb == Verb::Read && Releases::is_withheld(action.key);
+    let is_withheld = action.verb == Verb::Read && Releases::path_of(action.key).is_some();
     decide_with(policy, caller, action, if is_withheld { Public::Withheld } else { Public::Counts })
 }
 
-/// Decides a read that a website makes for its visitor. The site has chosen the key, so nothing is withheld.
+/// Decides a read that a website makes for its visitor. The site has chosen the key, so nothing is withheld. A public statement
+/// that denies the file's path within the site counts too, as it did while the site was served from the bucket's root.
 pub fn decide_visit(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> Result<Permit, Denial> {
+    if Releases::path_of(action.key).is_some_and(|path| policy.denies_public(action.verb, path)) {
+        return Err(Denial::NoGrant);
+    }
     decide_with(policy, caller, action, Public::Counts)
 }
 

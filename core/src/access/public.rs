@@ -138,12 +138,18 @@ impl BucketPolicy {
 
     /// Whether one of its public statements allows the action, and none takes that back.
     pub fn is_public_by_pattern(&self, action: &Action<'_>) -> bool {
-        let keys = |effect| {
-            let statements = self.public.iter().filter(move |it| it.effect == effect);
-            statements.filter(|it| it.verbs.contains(&action.verb)).flat_map(|it| &it.keys)
-        };
-        keys(Effect::Allow).any(|key| key.matches(action.key))
-            && !keys(Effect::Deny).any(|key| is_denied_by(key, action.key))
+        self.public_keys(Effect::Allow, action.verb).any(|key| key.matches(action.key))
+            && !self.denies_public(action.verb, action.key)
+    }
+
+    /// Whether one of its public statements takes this verb on this key back.
+    pub(super) fn denies_public(&self, verb: Verb, key: &str) -> bool {
+        self.public_keys(Effect::Deny, verb).any(|denied| is_denied_by(denied, key))
+    }
+
+    fn public_keys(&self, effect: Effect, verb: Verb) -> impl Iterator<Item = &Glob> {
+        let statements = self.public.iter().filter(move |it| it.effect == effect && it.verbs.contains(&verb));
+        statements.flat_map(|it| &it.keys)
     }
 
     /// Whether a public statement denies every listing. Anonymous callers then learn nothing of the bucket itself.

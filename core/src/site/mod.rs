@@ -11,7 +11,7 @@ mod rules;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub use assets::{is_asset, is_compressed, is_hashed, sniffed_type};
+pub use assets::{is_compressed, is_hashed, sniffed_type};
 pub use redirects::{Matches, Outcome};
 pub use releases::{CURRENT, CURRENT_CACHED_MS, FOLDER, Release, Releases};
 pub use request::{Answer, Candidate, Request};

@@ -69,10 +69,11 @@ impl Releases {
         key.strip_prefix(FOLDER).and_then(|rest| number_in(rest.split(['/', '.']).next()?)).is_some()
     }
 
-    /// Whether a key is a release's file that visitors get only at the site's domain, and only while the release is live.
-    pub fn is_withheld(key: &str) -> bool {
-        let path = key.strip_prefix(FOLDER).and_then(|rest| Some(rest.split_once('/')?.1));
-        Self::has_key(key) && !path.is_some_and(super::is_asset)
+    /// The site's path of a key in a release's folder. Visitors get such a file only at the site's domain, where the list of
+    /// releases decides. So a later deploy withdraws it, also if the bucket stops being a website or the file is restored.
+    pub fn path_of(key: &str) -> Option<&str> {
+        let (folder, path) = key.strip_prefix(FOLDER)?.split_once('/')?;
+        number_in(folder.strip_suffix(".gz").unwrap_or(folder)).map(|_| path)
     }
 
     /// The key of one of the live release's files. Before the first deploy the bucket's root is live.

@@ -108,13 +108,14 @@ impl Request<'_> {
     ) -> impl Iterator<Item = Candidate> + use<> {
         let is_own =
             (path == CURRENT || path.starts_with(FOLDER)) && (pending.is_some() || !releases.is_empty());
+        let is_root = nth == releases.len() && nth <= 1 && releases.iter().all(|live| live.number() == 1);
         let keys = match releases.get(nth) {
             _ if RULE_FILES.contains(&path) => [None, None],
             Some(release) => {
                 let key = |form| [FOLDER, &release.id, form, path].concat();
                 [(self.takes_gzip && is_compressed(path)).then(|| key(".gz/")), Some(key("/"))]
             }
-            None => [None, (nth == releases.len() && nth <= 1 && !is_own).then(|| path.into())],
+            None => [None, (is_root && !is_own).then(|| path.into())],
         };
         keys.into_iter().flatten().map(move |key| Candidate { key, answer })
     }

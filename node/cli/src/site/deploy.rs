@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use futures_util::TryStreamExt as _;
-use holdfast::{Ambient as _, Client, Code, SystemAmbient};
-use holdfast_core::access::review;
+use futures_util::{TryStreamExt as _, future};
+use holdfast::{Ambient as _, Client, Code, ListOptions, SystemAmbient};
+use holdfast_core::access::{Action, BucketPolicy, Caller, Verb, decide_visit, review};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::site::{CURRENT, FOLDER, RULE_FILES, Release, Website, is_hashed};
+use holdfast_core::site::{CURRENT, FOLDER, RULE_FILES, Release, Releases, Website, is_hashed};
 use indicatif::HumanBytes;
 use node_objects::{parse_bucket_config, with_website};
 use node_site::{Deployer, Files, Open, is_full};
@@ -35,7 +35,7 @@ pub struct Deploy {
     /// The releases to keep, with this one. Older ones are deleted
     #[arg(long, value_name = "COUNT", default_value_t = 5, value_parser = clap::value_parser!(u8).range(2..=100))]
     keep: u8,
-    /// Also publish files whose names begin with a dot, except .git and .env files
+    /// Also publish files whose names begin with a dot, except known secrets such as .git, .env and .npmrc
     #[arg(long)]
     include_hidden: bool,
     /// Only print what would be published
@@ -53,6 +53,9 @@ impl Deploy {
         let mut deployer = Deployer::read(&client, &self.site.bucket).await?;
         let (domains, later) =
             self.configure(&client, &files, !deployer.releases.releases.is_empty()).await?;
+        if deployer.releases.releases.is_empty() {
+            self.warn_of_root_files(&client).await?;
+        }
         let live = deployer.live_files().await?;
         let changed = Vec::from_iter(files.iter().filter(|(path, file)| live.get(*path) != Some(file)));
         for (path, _) in changed.iter().filter(|(path, _)| live.contains_key(*path) && is_hashed(path)) {
@@ -174,6 +177,7 @@ impl Deploy {
         let new = parse_bucket_config(&config).map_err(holdfast::Error::from)?;
         let site = new.website.as_ref().expect("it was just set");
         self.check_pages(site, files)?;
+        check_readable(&new, bucket, files)?;
         if let Some(domain) = site.domains.iter().find(|domain| {
             self.endpoints().any(|uri| uri.host().is_some_and(|host| host.eq_ignore_ascii_case(domain)))
         }) {
@@ -227,6 +231,21 @@ impl Deploy {
                 .await?;
         }
         Ok((site.domains.clone(), (early != *site).then(|| site.clone())))
+    }
+
+    /// A site that was served from the bucket's root leaves its files there, and no deploy withdraws them.
+    async fn warn_of_root_files(&self, client: &Client) -> Result<(), holdfast::Error> {
+        let bucket = &self.site.bucket;
+        let entries =
+            client.list(bucket, ListOptions { delimiter: "/".to_owned(), ..Default::default() })?.entries();
+        let others = entries.try_filter(|entry| future::ready(![CURRENT, FOLDER].contains(&entry.name())));
+        if let Some(first) = Box::pin(others).try_next().await? {
+            eprintln!(
+                "warning: the other objects of bucket {bucket}, such as {:?}, stay public under /o/{bucket}/. No deploy removes them",
+                first.name()
+            );
+        }
+        Ok(())
     }
 
     async fn config(&self, client: &Client) -> Result<String, holdfast::Error> {
@@ -285,4 +304,28 @@ async fn check_level(client: &Client, files: &Files) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::usage(format!("{name} needs feature level 5: upgrade every node first, or remove the file")))
+}
+
+/// Errors unless visitors may read the index page, and warns of other files that they may not. `[[public]]` tables can deny either.
+fn check_readable(policy: &BucketPolicy, bucket: &str, files: &Files) -> Result<(), Failure> {
+    let mut releases = Releases::default();
+    let folder = format!("{FOLDER}{}/", releases.begin(0));
+    let is_denied = |path: &&String| {
+        decide_visit(policy, &Caller::Anonymous, &Action::new(bucket, &format!("{folder}{path}"), Verb::Read))
+            .is_err()
+    };
+    if let Some(index) = policy.website.as_ref().map(|site| &site.index).filter(is_denied) {
+        return Err(Failure::usage(format!(
+            "the [[public]] tables of bucket {bucket} do not let visitors read {index}: allow read on {FOLDER}*"
+        )));
+    }
+    let denied =
+        Vec::from_iter(files.keys().filter(is_denied).filter(|path| !RULE_FILES.contains(&path.as_str())));
+    if let Some(first) = denied.first() {
+        eprintln!(
+            "warning: the bucket's [[public]] tables keep visitors from {} of the files, such as {first}",
+            denied.len()
+        );
+    }
+    Ok(())
 }

@@ -1,6 +1,7 @@
 //! `holdfast site drop`.
 
 use clap::Args;
+use holdfast_core::site::FOLDER;
 use indicatif::HumanBytes;
 use node_site::Deployer;
 use serde_json::json;
@@ -26,11 +27,17 @@ impl DropReleases {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let client = self.site.connection.client()?;
         let mut deployer = Deployer::read(&client, &self.site.bucket).await?;
-        if !self.dry_run {
-            // An interrupted drop has forgotten its releases, and left their files.
-            deployer.prune().await?.iter().for_each(|folder| eprintln!("deleted {folder}"));
-        }
-        let described = self.releases.iter().map(|number| describe(&deployer, *number));
+        // An interrupted drop has forgotten its releases and left their files, and a restore brings such files back.
+        let pruned = if self.dry_run { Vec::new() } else { deployer.prune().await? };
+        pruned.iter().for_each(|folder| eprintln!("deleted {folder}"));
+        let was_pruned =
+            |number: u64| pruned.iter().any(|folder| folder.starts_with(&format!("{FOLDER}{number}-")));
+        let described = self.releases.iter().map(|&number| match describe(&deployer, number) {
+            Err(_) if was_pruned(number) && !is_kept(&deployer, number) => {
+                Ok(format!("the leftover files of release {number}"))
+            }
+            described => described,
+        });
         let described: Vec<String> = described.collect::<Result<_, _>>()?;
         if self.dry_run {
             described.iter().for_each(|release| report(&format!("would delete {release}\n")));
@@ -45,6 +52,10 @@ impl DropReleases {
         }
         Ok(())
     }
+}
+
+fn is_kept(deployer: &Deployer<'_>, number: u64) -> bool {
+    deployer.releases.releases.iter().any(|release| release.number() == number)
 }
 
 /// Errors unless the release is kept, and not live.
