@@ -21,7 +21,7 @@ pub fn is_compressed(path: &str) -> bool {
 }
 
 /// Whether a page in an open tab may need the file after its release was replaced. Only such files stay available.
-pub fn is_asset(path: &str) -> bool {
+pub(super) fn is_asset(path: &str) -> bool {
     is_code(path) || is_hashed(path)
 }
 
@@ -75,11 +75,8 @@ pub(super) fn extension(path: &str) -> &str {
 /// webpack's and Parcel's: `main.3f2a9c1b.js`. A UUID names a thing, not its contents.
 fn has_hex_hash(name: &str) -> bool {
     let is_hex = |part: &str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    let is_hash = |part: &str| {
-        let has_both =
-            part.contains(|c: char| c.is_ascii_digit()) && part.contains(|c: char| c.is_ascii_lowercase());
-        part.len() >= 8 && is_hex(part) && has_both
-    };
+    // A word and a year, or a date and a letter, change only once.
+    let is_hash = |part: &str| part.len() >= 8 && is_hex(part) && changes_of_kind(part) >= 2;
     let has_uuid = name.split('-').filter(|part| part.len() == 4 && is_hex(part)).count() >= 3;
     !has_uuid && name.split(['.', '-']).skip(1).any(is_hash)
 }
@@ -89,7 +86,10 @@ fn has_base32_hash(name: &str, is_among_assets: bool) -> bool {
     let stem = name.split('.').next().unwrap_or_default();
     let Some((bundle, hash)) = stem.rsplit_once('-') else { return false };
     let is_base32 = hash.len() == 8 && hash.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'2'..=b'7'));
-    is_base32 && (ANGULAR_BUNDLES.contains(&bundle) || is_among_assets && changes_of_kind(hash) >= 3)
+    let may_be_word = changes_of_kind(hash) == 0 && hash.matches(['A', 'E', 'I', 'O', 'U']).count() >= 2;
+    is_base32
+        && !may_be_word
+        && (ANGULAR_BUNDLES.contains(&bundle) || is_among_assets && changes_of_kind(hash) >= 3)
 }
 
 /// Vite's: `index-BHh_Wo17.js`. Eight letters can also be words, as in `app-mainMenu.js`, so some real hashes are missed.
@@ -156,6 +156,9 @@ mod tests {
             "_nuxt/builds/latest.json",
             "my_nuxt/logo.png",
             "a-20240101.jpg",
+            "assets/hero-face2024.png",
+            "media/scan-20240131a.png",
+            "styles-OVERRIDE.css",
             "a.3f2a9c1b.html",
         ] {
             assert!(!is_hashed(path), "{path}");

@@ -30,6 +30,9 @@ const OWN_HEADERS: [&str; 17] = [
     "upgrade",
 ];
 
+/// A later path adds to these, since each of their values stands for itself.
+const ADDED_HEADERS: [&str; 3] = ["link", "set-cookie", "vary"];
+
 /// The parsed file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct HeaderRules(Vec<Block>);
@@ -71,7 +74,9 @@ impl HeaderRules {
         let is_matched =
             |block: &&Block| block.pattern.as_ref().is_some_and(|it| it.captures(target).is_some());
         for block in self.0.iter().filter(is_matched) {
-            headers.retain(|(name, _)| block.headers.iter().all(|(newer, _)| newer != name));
+            headers.retain(|(name, _)| {
+                ADDED_HEADERS.contains(&name.as_str()) || block.headers.iter().all(|(newer, _)| newer != name)
+            });
             for (name, value) in &block.headers {
                 // Cookies are the one header whose lines do not make a list.
                 match headers.iter_mut().find(|(same, _)| same == name && name != "set-cookie") {

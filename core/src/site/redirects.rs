@@ -103,6 +103,11 @@ impl Redirect {
         if self.from.has_inner_splat() {
             return Err("a * can only end the path".to_owned());
         }
+        if self.to.contains('*') {
+            return Err(
+                "a target has no *: write :splat for the part that the path's * has matched".to_owned()
+            );
+        }
         let host = split_url(&self.to).map(|(host, _)| host);
         if host.is_some() && !REDIRECT_STATUSES.contains(&self.status) {
             return Err(

@@ -46,7 +46,8 @@ impl Rules {
         (rules, bad_lines)
     }
 
-    /// The headers for a request, with their names in lower case. A later path's header replaces an earlier one's.
+    /// The headers for a request, with their names in lower case. A later path's header replaces an earlier one's, but
+    /// adds to `Link`, `Set-Cookie` and `Vary`.
     pub fn headers(&self, request: &Request<'_>) -> Vec<(String, String)> {
         if self.headers.is_empty() { Vec::new() } else { self.headers.matching(&Target::of(request)) }
     }

@@ -14,6 +14,23 @@ const FILES_MAX: usize = 100_000;
 /// The rest of a key names the release.
 const PATH_BYTES_MAX: usize = 960;
 
+/// Hidden files and folders that hold credentials or a repository's history. So do those that begin with `.env`.
+const SECRET_NAMES: [&str; 14] = [
+    ".git",
+    ".hg",
+    ".svn",
+    ".git-credentials",
+    ".aws",
+    ".docker",
+    ".gnupg",
+    ".kube",
+    ".ssh",
+    ".htpasswd",
+    ".netrc",
+    ".npmrc",
+    ".pypirc",
+    ".holdfast",
+];
 /// More bad lines than this are only counted.
 const BAD_LINES_SHOWN: usize = 20;
 
@@ -21,7 +38,7 @@ const BAD_LINES_SHOWN: usize = 20;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Hidden {
     Skipped,
-    /// All are published but `.git` and `.env` files, which hold secrets.
+    /// All are published but those that are known to hold secrets.
     Published,
 }
 
@@ -92,8 +109,8 @@ pub(super) fn check_rules(folder: &Path, files: &Files) -> Result<(), Failure> {
 
 /// Decides, and says so.
 fn publishes_hidden(path: &Path, hidden: Hidden) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    if name == ".git" || name.starts_with(".env") {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    if SECRET_NAMES.contains(&name.as_str()) || name.starts_with(".env") {
         eprintln!("note: {path:?} is hidden, and is not published: it may hold secrets");
         return false;
     }
