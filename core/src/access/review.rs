@@ -38,11 +38,17 @@ pub fn review(old: &BucketPolicy, new: &BucketPolicy, issuers: &[&str]) -> Revie
     if new.rules.is_empty() && !old.rules.is_empty() {
         warnings.push("all rules were removed: users have lost their access to this bucket".to_string());
     }
+    // A rule's id changes with its prefix, issuer and claims, and links and grants name the rules that they rest on.
+    let shares = |rule: &&Rule| rule.verbs.contains(&Verb::Share) || rule.verbs.contains(&Verb::Grant);
+    for rule in old.rules.iter().filter(shares).filter(|rule| new.rules.iter().all(|kept| kept.id != rule.id))
+    {
+        warnings.push(format!(
+            "the links and grants that were made under the rule for {:?} stop working, until a rule has its prefix, issuer and claims again",
+            rule.prefix.to_string()
+        ));
+    }
     if new.website.is_some() && !new.public_read && new.public.is_empty() {
         warnings.push("visitors of the website are anonymous: it needs public_read = true".to_string());
-    }
-    if old.website.is_some() && new.website.is_none() && new.is_public() {
-        warnings.push("without [website], all files of the kept releases are public: delete releases/ if they must not be".to_string());
     }
     // Supabase's and Auth0's, and Clerk's.
     for name in
@@ -84,7 +90,6 @@ pub fn loosens(old: &BucketPolicy, new: &BucketPolicy) -> bool {
         || adds(old.acl.verbs(), new.acl.verbs())
         || adds(&old.rules, &new.rules)
         || new.website.is_some() && old.website.is_none()
-        || new.website.is_none() && old.website.is_some() && new.is_public()
         || adds(old.grants.email.as_slice(), new.grants.email.as_slice())
         || adds(&old.grants.groups, &new.grants.groups)
         || !old.cors_origins.is_empty()
