@@ -93,6 +93,23 @@ const SCENARIOS = {
     assert.match(other.text, /audience/);
   },
 
+  async "a token that names several audiences belongs to its own client, and has no other client's role"(site) {
+    const ops = (aud, azp) => tokenFor(aud, "olga", { groups: ["ops"], azp });
+    assert.deepEqual(await rightsOf(site.server, ops(["wiki", "console"], "wiki")), NO_RIGHTS);
+    assert.deepEqual(await rightsOf(site.server, ops(["web", "console"], "console")), ALL_RIGHTS);
+    assert.equal((await site.storeOf(ops(["web", "console"], "web")).whoami()).owner, "user:default:olga");
+  },
+
+  async "what an administrator has signed ends with its audience, and outlasts a further one"(site) {
+    const url = (await (await site.server.cliOf(ADMIN)).run("sign", PRIVATE_NAME)).trim();
+    const setAudiences = (...audiences) => site.setIssuer("issuer", "set", "staff", "--url", LOGIN, "--admin=groups=ops", ...audiences.map((it) => `--audience=${it}`));
+    await setAudiences("console2", "console");
+    assert.deepEqual(await statusesOf({ url }), { url: 200 });
+    await setAudiences("console2");
+    assert.deepEqual(await statusesOf({ url }), { url: 401 });
+    await site.setIssuer(...SET_STAFF);
+  },
+
   async "issuers that share a URL have different users, and no token belongs to both"(site) {
     const namesake = tokenFor("console", "ann");
     assert.equal((await site.storeOf(namesake).whoami()).owner, "user:staff:ann");

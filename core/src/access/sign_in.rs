@@ -90,12 +90,16 @@ impl fmt::Display for ClaimCondition {
 }
 
 /// The name of the one issuer that accepts a token. `candidates` has each audience of each issuer with the token's `iss`,
-/// as the issuer's name and the audience.
+/// as the issuer's name and the audience. Some providers list all their apps in `aud`, so `client`, the token's `azp`, decides a tie.
 pub fn choose_issuer<'a>(
     candidates: &[(&'a str, &'a str)],
     token_audiences: &[&str],
+    client: Option<&str>,
 ) -> Result<&'a str, NoIssuer<'a>> {
     let accepting = candidates.iter().filter(|(_, audience)| token_audiences.contains(audience));
+    if let Some((name, _)) = accepting.clone().find(|(_, audience)| Some(*audience) == client) {
+        return Ok(name);
+    }
     let mut names = accepting.map(|(name, _)| *name);
     let Some(first) = names.next() else {
         return Err(match candidates {
@@ -118,18 +122,20 @@ mod tests {
     #[test]
     fn a_token_belongs_to_exactly_one_issuer() {
         let candidates = [("default", "web"), ("default", "phone"), ("staff", "console")];
-        assert_eq!(choose_issuer(&candidates, &["phone"]), Ok("default"));
-        assert_eq!(choose_issuer(&candidates, &["web", "phone", "other"]), Ok("default"));
-        assert_eq!(choose_issuer(&candidates, &["console"]), Ok("staff"));
+        assert_eq!(choose_issuer(&candidates, &["phone"], None), Ok("default"));
+        assert_eq!(choose_issuer(&candidates, &["web", "phone", "other"], None), Ok("default"));
+        assert_eq!(choose_issuer(&candidates, &["console"], None), Ok("staff"));
         assert_eq!(
-            choose_issuer(&candidates, &["console", "web"]),
+            choose_issuer(&candidates, &["console", "web"], None),
             Err(NoIssuer::Ambiguous("default", "staff"))
         );
         assert_eq!(
-            choose_issuer(&candidates, &["tv"]),
+            choose_issuer(&candidates, &["tv"], None),
             Err(NoIssuer::Audience(vec!["web", "phone", "console"]))
         );
-        assert_eq!(choose_issuer(&[], &["web"]), Err(NoIssuer::Unknown));
+        assert_eq!(choose_issuer(&candidates, &["console", "web"], Some("web")), Ok("default"));
+        assert_eq!(choose_issuer(&candidates, &["web"], Some("console")), Ok("default"));
+        assert_eq!(choose_issuer(&[], &["web"], None), Err(NoIssuer::Unknown));
     }
 
     #[test]

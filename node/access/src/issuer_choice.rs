@@ -21,7 +21,7 @@ pub(crate) fn issuer_of<'a>(
         Value::Array(several) => Vec::from_iter(several.iter().filter_map(Value::as_str)),
         one => Vec::from_iter(one.as_str()),
     };
-    let name = choose_issuer(&candidates, &audiences).map_err(|cause| match cause {
+    let name = choose_issuer(&candidates, &audiences, claims["azp"].as_str()).map_err(|cause| match cause {
         NoIssuer::Unknown => {
             unauthenticated("the token's issuer is not configured: see `holdfast issuer set`")
         }

@@ -54,16 +54,24 @@ impl StoredIssuer {
 
     /// The role of a user with these claims, and the authority that ends with the condition that gives it.
     pub fn role_of(&self, name: &str, claims: &Claims) -> Option<(StaffRole, Authority)> {
+        // The provider has given this token to another app, and only listed this issuer's audience in it.
+        let is_own_client = |client: &String| self.audiences().any(|audience| audience == client);
+        if !claims.get("azp").into_iter().flatten().all(is_own_client) {
+            return None;
+        }
         let holds = |text: &str| text.parse().is_ok_and(|condition: ClaimCondition| condition.holds(claims));
         let (role, condition) = self.sign_in.conditions().find(|(_, condition)| holds(condition))?;
-        Some((role, self.role_authority(name, role, condition)))
+        let audience =
+            self.audiences().find(|own| claims.get("aud").is_some_and(|given| given.contains(own)))?;
+        Some((role, self.role_authority(name, role, [audience, condition])))
     }
 
     /// Whether one of its roles' conditions is this authority.
     pub fn has_role_authority(&self, name: &str, authority: &Authority) -> bool {
-        self.sign_in
-            .conditions()
-            .any(|(role, condition)| self.role_authority(name, role, condition) == *authority)
+        self.sign_in.conditions().any(|(role, condition)| {
+            self.audiences()
+                .any(|audience| self.role_authority(name, role, [audience, condition]) == *authority)
+        })
     }
 
     /// `None`: the console does not offer this issuer.
@@ -139,9 +147,10 @@ impl StoredIssuer {
     }
 
     /// Share links hold the fingerprint too, and must outlive a rotation, so it does not depend on the data key. It depends on
-    /// the source of the issuer's keys, so that replacing a leaked secret ends what forged administrators have signed.
-    fn role_authority(&self, name: &str, role: StaffRole, condition: &str) -> Authority {
-        let source = [name, &self.url, &self.jwks_url, &self.public_key, &self.secret, condition].join("\0");
+    /// the token's audience and the issuer's source of keys, so that replacing a wrong client id or a leaked secret ends what was signed with it.
+    fn role_authority(&self, name: &str, role: StaffRole, [audience, condition]: [&str; 2]) -> Authority {
+        let source =
+            [name, &self.url, audience, &self.jwks_url, &self.public_key, &self.secret, condition].join("\0");
         let fingerprint = blake3::derive_key("holdfast role id", source.as_bytes());
         Authority::Role(role, blake3::Hash::from(fingerprint).to_hex()[..32].to_owned())
     }
