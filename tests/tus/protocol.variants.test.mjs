@@ -151,7 +151,7 @@ test("the tus protocol", async (t) => {
   await t.test("asking for a finished upload does not bring back its deleted object", async () => {
     const { location } = await upload(ann, "deleted", Buffer.from("meow"), UPSERT);
     await deployment.cli.run("rm", ann.objectOf("deleted"));
-    assert.equal(await ann.offset(location), 4);
+    await answers(ann.send("HEAD", location), 404);
     await deployment.assertAbsent(ann, "deleted");
   });
 

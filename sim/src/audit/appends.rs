@@ -149,6 +149,9 @@ async fn finish(
     if expected.is_err() {
         return abort(turn, sending).await;
     }
+    if turn.audit.model.has_expired() {
+        return Ok(());
+    }
     turn.change_node();
     let real = ask!(turn, Read, [sending], |s| sending.offset(&s).await);
     turn.expect("the offset after the completion", expected, real)

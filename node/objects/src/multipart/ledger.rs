@@ -81,6 +81,9 @@ pub(super) struct Stored {
     /// The id of the grant through which it was created. From feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     grant: Option<String>,
+    /// When a resumable upload's bucket was created. A later bucket of that name is another one. From feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) bucket_created_unix_ms: Option<u64>,
 }
 
 /// What the sender of a resumable upload has fixed at its creation.
@@ -95,10 +98,12 @@ pub struct Terms {
 }
 
 /// What an upload's record begins with. See [`Stored`] for the fields.
+#[derive(Default)]
 pub(super) struct NewUpload {
     pub(super) head: Head,
     pub(super) terms: Option<Terms>,
     pub(super) grant: Option<String>,
+    pub(super) bucket_created_unix_ms: Option<u64>,
 }
 
 /// Which of a bucket's unfinished uploads a listing has.
@@ -192,7 +197,7 @@ impl Ledger {
         &self,
         name: &ObjectName,
         id: UploadId,
-        NewUpload { head, terms, grant }: NewUpload,
+        NewUpload { head, terms, grant, bucket_created_unix_ms }: NewUpload,
     ) -> Result<UploadId, Error> {
         let stored = Stored {
             bucket: name.bucket.to_string(),
@@ -203,6 +208,7 @@ impl Ledger {
             colocated: self.backend.feature_level() >= FeatureLevel::PINS,
             terms,
             grant,
+            bucket_created_unix_ms,
         };
         self.store(&Slot::new(&name.bucket, id), Condition::IfAbsent, &stored).await?;
         Ok(id)

@@ -129,7 +129,7 @@ impl Multipart {
         let permit = self
             .check_write(context, name, &head, (Condition::Always, 0), Some(Step::Announce.into()))
             .await?;
-        self.record(context, name, head, permit, None).await
+        self.record(context, name, permit, NewUpload { head, ..Default::default() }).await
     }
 
     /// Stores the record of a new upload, which `permit` has allowed.
@@ -137,9 +137,8 @@ impl Multipart {
         &self,
         context: &RequestContext,
         name: &ObjectName,
-        mut head: Head,
         permit: WritePermit,
-        terms: Option<Terms>,
+        mut upload: NewUpload,
     ) -> Result<UploadId, Error> {
         let quota_prefix = permit.quota_prefix;
         drop(permit);
@@ -149,9 +148,8 @@ impl Multipart {
             .map(|user| key.get(..quota_prefix).filter(|prefix| !prefix.is_empty()).unwrap_or(user));
         let id = id::new(backend.clock(name).stamp_unix_ms, backend.fresh_upload_id(), charged_to);
         self.on_use(context, name, id).await?;
-        self.authorizer.record_owner(&context.principal, &mut head.headers);
-        let grant = context.principal.grant_id().filter(|_| terms.is_some()).map(str::to_owned);
-        self.ledger.create(name, id, NewUpload { head, terms, grant }).await
+        self.authorizer.record_owner(&context.principal, &mut upload.head.headers);
+        self.ledger.create(name, id, upload).await
     }
 
     /// An upload that takes parts.
@@ -396,19 +394,8 @@ impl Multipart {
         context.principal.owner().filter(|_| matches!(self.authorizer.caller(context), Caller::User { .. }))
     }
 
-    /// An upload of S3's, which the caller may use.
+    /// An upload of S3's. A user reaches only the uploads that it began.
     async fn load(
-        &self,
-        context: &RequestContext,
-        name: &ObjectName,
-        id: UploadId,
-    ) -> Result<MultipartUpload, Error> {
-        let upload = self.load_own(context, name, id).await?;
-        if upload.stored.terms.is_none() { Ok(upload) } else { Err(no_such_upload()) }
-    }
-
-    /// A user reaches only the uploads that it began.
-    async fn load_own(
         &self,
         context: &RequestContext,
         name: &ObjectName,
@@ -417,7 +404,7 @@ impl Multipart {
         let upload = self.ledger.load_for(name, id).await?;
         let is_own =
             self.user(context).is_none_or(|user| Attribute::OWNER.of(&upload.head().headers) == Some(user));
-        if is_own { Ok(upload) } else { Err(no_such_upload()) }
+        if is_own && upload.stored.terms.is_none() { Ok(upload) } else { Err(no_such_upload()) }
     }
 
     async fn on_use(&self, context: &RequestContext, name: &ObjectName, id: UploadId) -> Result<(), Error> {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures_util::{StreamExt as _, future};
+use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
@@ -19,13 +20,15 @@ use node_access::context::RequestContext;
 use node_backend::deadline::soon;
 use node_backend::request::{Head, invalid, object_of, object_too_large};
 
-use super::ledger::{MultipartUpload, Terms, no_such_upload};
+use super::ledger::{MultipartUpload, NewUpload, Terms, no_such_upload};
 use super::{Completion, Multipart, PartPlace};
 use crate::stream_writer::{NewBody, Trailer};
 use crate::usage::quota::Step;
 
 /// The attribute of a part that holds the upload's offset after it.
 const END: &str = "s3:end";
+/// The attribute of an object that holds the id of the upload that made it.
+const MADE_BY: &str = "s3:upload";
 
 const RACE: Error =
     Error::new(Code::Fenced, "another request has continued this upload: ask for its offset, and retry");
@@ -109,7 +112,13 @@ impl<'a> Resumable<'a> {
         backend.check_condition(name, permit.condition, soon()).await.map_err(permit.name_cause())?;
 
         let progress = Progress { length: terms.length, offset: 0, parts: 0 };
-        let id = multipart.record(context, name, head, permit, Some(terms)).await?;
+        let new = NewUpload {
+            head,
+            terms: Some(terms),
+            grant: context.principal.grant_id().map(str::to_owned),
+            bucket_created_unix_ms: self.bucket_created_unix_ms(context, name).await?,
+        };
+        let id = multipart.record(context, name, permit, new).await?;
         let upload = ResumableUpload { record: self.load(context, name, id).await?, progress };
         self.complete_if_full(context, upload).await
     }
@@ -127,8 +136,11 @@ impl<'a> Resumable<'a> {
         let found = self.search(&record, length).await?;
         // The record is read again afterwards: parts are deleted only after it says why.
         let record = self.load(context, name, id).await?;
-        let progress = if record.result().is_some() { Progress { offset: length, ..found } } else { found };
-        self.complete_if_full(context, ResumableUpload { record, progress }).await
+        if record.result().is_some() {
+            self.check_still_there(&record).await?;
+            return Ok(ResumableUpload { record, progress: Progress { offset: length, ..found } });
+        }
+        self.complete_if_full(context, ResumableUpload { record, progress: found }).await
     }
 
     /// Stores the next part durably, and completes the upload with the last. Errors with `Fenced` if another request was first.
@@ -191,14 +203,48 @@ impl<'a> Resumable<'a> {
         self.multipart.expiry.get().map(|expiry| now_unix_ms + expiry.as_millis() as u64)
     }
 
+    /// Only the caller who began an upload reaches it, since nobody else's bytes belong in it, and only while its bucket lasts.
     async fn load(
         &self,
         context: &RequestContext,
         name: &ObjectName,
         id: UploadId,
     ) -> Result<MultipartUpload, Error> {
-        let record = self.multipart.load_own(context, name, id).await?;
-        if record.stored.terms.is_some() { Ok(record) } else { Err(no_such_upload()) }
+        let record = self.multipart.ledger.load_for(name, id).await?;
+        let is_own = Attribute::OWNER.of(&record.head().headers) == context.principal.owner();
+        if record.stored.terms.is_none() || !is_own && self.multipart.authorizer.is_enforced {
+            return Err(no_such_upload());
+        }
+        let created = record.stored.bucket_created_unix_ms;
+        if created.is_some() && created != self.bucket_created_unix_ms(context, name).await? {
+            return Err(Error::new(Code::NotFound, "there is no such upload: its bucket was deleted"));
+        }
+        Ok(record)
+    }
+
+    /// `None`: the bucket has no settings.
+    async fn bucket_created_unix_ms(
+        &self,
+        context: &RequestContext,
+        name: &ObjectName,
+    ) -> Result<Option<u64>, Error> {
+        let settings = self.multipart.authorizer.settings_for(&context.principal, &name.bucket).await?;
+        Ok(settings.document.buckets.get(name.bucket.as_str()).map(|bucket| bucket.created_unix_ms))
+    }
+
+    /// Errors unless the key still has the object that a completed upload made. Clients remember an upload by its file, and would
+    /// take its full offset for the success of a new attempt.
+    async fn check_still_there(&self, record: &MultipartUpload) -> Result<(), Error> {
+        const GONE: Error = Error::new(
+            Code::NotFound,
+            "this upload was completed, and its object has been deleted or replaced since",
+        );
+        let head = match self.multipart.ledger.backend.head(record.name.clone(), soon()).await {
+            Err(error) if error.code == Code::NotFound => return Err(GONE),
+            head => head?,
+        };
+        let made_by = head.object().and_then(|object| object.headers.get(MADE_BY));
+        if made_by == Some(&record.slot.id().to_string()) { Ok(()) } else { Err(GONE) }
     }
 
     /// The progress that the parts show. It means nothing if the upload ends meanwhile.
@@ -226,7 +272,7 @@ impl<'a> Resumable<'a> {
         context: &RequestContext,
         upload: ResumableUpload,
     ) -> Result<ResumableUpload, Error> {
-        if !upload.progress.is_full() || upload.record.result().is_some() {
+        if !upload.progress.is_full() {
             return Ok(upload);
         }
         sometimes!("a resumable upload has all its parts, and no object yet");
@@ -255,15 +301,15 @@ impl<'a> Resumable<'a> {
     async fn complete(&self, context: &RequestContext, upload: &ResumableUpload) -> Result<(), Error> {
         let ledger = &self.multipart.ledger;
         let parts = ledger.parts(&upload.record.slot).await?;
-        let record = ledger.load(&upload.record.slot).await?;
+        let record = self.load(context, upload.name(), upload.id()).await?;
         if record.result().is_some() {
             return Ok(());
         }
         if parts.values().map(|part| part.size).sum::<u64>() != upload.progress.length {
             return Err(CORRUPT);
         }
-        let completion =
-            Completion { parts, attributes: BTreeMap::new(), condition: upload.terms().condition() };
+        let attributes = BTreeMap::from([(MADE_BY.to_owned(), upload.id().to_string())]);
+        let completion = Completion { parts, attributes, condition: upload.terms().condition() };
         self.multipart.complete(context, &record, &completion).await.map(drop)
     }
 

@@ -408,7 +408,7 @@ async fn set_staff_issuer(bed: &Bed) {
     bed.admin.set_issuer_with(issuer, options).await.unwrap();
 }
 
-/// Creates an upload as `who`, and then uses one of alice's. An editor may write the key, and finds no such upload.
+/// Creates an upload as `who`, and then uses one of alice's. Others who may write the key find no such upload.
 fn check_tus(bed: &Bed, who: Who, token: &str) {
     let encoded = |text: &str| base64::Engine::encode(&base64::prelude::BASE64_STANDARD, text);
     let metadata = format!("bucketName {},objectName {}", encoded("b"), encoded("users/alice/resumable"));
@@ -426,7 +426,7 @@ fn check_tus(bed: &Bed, who: Who, token: &str) {
     let created = bed.ask(&jwt("alice"), "POST", "/_tus", &headers, b"");
     let location = created.header("location").unwrap();
     let path = &location[location.find("/_tus").unwrap()..];
-    let expected = if who == Who::Editor { Some(404) } else { refusal(OWNERS, who) };
+    let expected = refusal(WRITERS, who).or((who != Who::Owner).then_some(404));
     for method in ["HEAD", "PATCH", "DELETE"] {
         assert_eq!(refused(token, method, path), expected, "a tus {method} by {who:?}");
     }
