@@ -32,7 +32,7 @@ const CREATIONS = {
   "a type with a line break": { metadata: { contentType: "text/plain\r\nx: y" }, status: 400, cause: /type/ },
   "a cacheControl that is no number": { metadata: { cacheControl: "forever" }, status: 400, cause: /cacheControl/ },
   "metadata that is no JSON": { metadata: { metadata: "{" }, status: 400, cause: /JSON/ },
-  "metadata with a number": { metadata: { metadata: '{"a":1}' }, status: 400, cause: /strings/ },
+  "a name of metadata in two cases": { metadata: { metadata: '{"a":1,"A":2}' }, status: 400, cause: /twice/ },
   "too much metadata": { metadata: { metadata: JSON.stringify({ a: "x".repeat(2048) }) }, status: 400, cause: /metadata/ },
   "an x-upsert that is no boolean": { headers: { "x-upsert": "yes" }, status: 400, cause: /x-upsert/ },
   "a body of another type": { body: "meow", headers: { "content-type": "text/plain" }, status: 415, cause: /offset\+octet-stream/ },

@@ -9,12 +9,28 @@ use holdfast_core::error::Error;
 use holdfast_core::ids::ObjectName;
 use http::HeaderMap;
 use node_objects::{Head, check_head};
+use serde_json::Value;
 
 use super::UPLOAD_METADATA;
 use super::refusal::Refusal;
 
 /// Above the longest key with the most metadata that an object can have, in base64.
 const HEADER_BYTES_MAX: usize = 16 << 10;
+/// The directives of a response's `Cache-Control`.
+const DIRECTIVES: [&str; 12] = [
+    "max-age",
+    "s-maxage",
+    "no-cache",
+    "no-store",
+    "no-transform",
+    "public",
+    "private",
+    "immutable",
+    "must-revalidate",
+    "proxy-revalidate",
+    "stale-while-revalidate",
+    "stale-if-error",
+];
 /// Some clients leave the padding out.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &STANDARD,
@@ -46,9 +62,8 @@ impl NewFile {
         };
         let name = ObjectName::new(bucket, key).map_err(Error::from)?;
         let content_type = pairs.text("contentType")?.or(pairs.text("filetype")?).unwrap_or_default();
-        let metadata = pairs.text("metadata")?.map(serde_json::from_str).transpose();
-        let metadata = metadata.map_err(|_| malformed("metadata is not a JSON object of strings"))?;
-        let cache_control = pairs.text("cacheControl")?.map(max_age).transpose()?;
+        let metadata = pairs.text("metadata")?.map(user_metadata).transpose()?;
+        let cache_control = pairs.text("cacheControl")?.map(cache_control).transpose()?;
         let stored = cache_control.map(|value| ("cache-control".to_owned(), value));
         let head = check_head(
             &name,
@@ -82,9 +97,29 @@ impl<'a> Pairs<'a> {
     }
 }
 
-fn max_age(seconds: &str) -> Result<String, Refusal> {
-    let seconds: u32 = seconds.parse().map_err(|_| malformed("cacheControl is not a number of seconds"))?;
-    Ok(format!("max-age={seconds}"))
+/// Supabase's apps send numbers, booleans and names in camel case. Names are stored in lower case, as S3's are.
+fn user_metadata(json: &str) -> Result<BTreeMap<String, String>, Refusal> {
+    let given: BTreeMap<String, Value> =
+        serde_json::from_str(json).map_err(|_| malformed("metadata is not a JSON object"))?;
+    let mut metadata = BTreeMap::new();
+    for (name, value) in given {
+        let text = if let Value::String(text) = value { text } else { value.to_string() };
+        if metadata.insert(name.to_ascii_lowercase(), text).is_some() {
+            return Err(malformed(&format!("metadata has {name:?} twice, in another case")));
+        }
+    }
+    Ok(metadata)
+}
+
+/// From seconds, or from the header's own value.
+fn cache_control(text: &str) -> Result<String, Refusal> {
+    let is_directive =
+        |directive: &str| DIRECTIVES.contains(&directive.trim().split('=').next().unwrap_or_default());
+    match text.parse::<u32>() {
+        Ok(seconds) => Ok(format!("max-age={seconds}")),
+        Err(_) if text.split(',').all(is_directive) => Ok(text.to_owned()),
+        Err(_) => Err(malformed("cacheControl is neither a number of seconds, nor a value such as no-cache")),
+    }
 }
 
 fn malformed(cause: &str) -> Refusal {
