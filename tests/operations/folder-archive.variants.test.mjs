@@ -45,9 +45,9 @@ test("during a download", async (t) => {
     assert.equal((await fetch(`${url}?download`)).status, 401);
   });
 
-  await t.test("a file that is deleted before its turn is left out", async () => {
+  await t.test("a file that moves before its turn fails the download", async () => {
     const response = await fetch(`${(await links.share("films")).url}?download`);
-    await links.node.cli.run("rm", "b/users/ann/films/last");
-    assert.deepEqual(Object.keys(await links.extract(Buffer.from(await response.arrayBuffer()))), Object.keys(FILMS));
+    await links.node.cli.run("mv", "b/users/ann/films/last", "b/users/ann/films/moved");
+    await assert.rejects(response.arrayBuffer());
   });
 });

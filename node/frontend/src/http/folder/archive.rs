@@ -108,11 +108,9 @@ impl Archiver {
         for File { key, name } in files {
             self.api.pace(&self.context).await?;
             let object = ObjectName { bucket: self.bucket.clone(), key };
-            match self.api.open(&self.context.renewed(), object).await {
-                // It was deleted after the listing.
-                Err(error) if error.code == Code::NotFound => {}
-                opened => self.write_entry(&mut archive, &name, &opened?).await?,
-            }
+            // A file that has gone since the listing may only have moved within the folder, so it must not be left out.
+            let opened = self.api.open(&self.context.renewed(), object).await?;
+            self.write_entry(&mut archive, &name, &opened).await?;
         }
         archive.finish().map_err(unwritable)?;
         self.send().await
@@ -199,24 +197,26 @@ fn portable(path: &str, size: u64) -> String {
     Vec::from_iter(names).join("/") + if folder.is_some() { "/" } else { "" }
 }
 
-/// Numbers each file whose name is also that of an earlier file, or of a folder.
+/// Numbers each file whose name is also that of an earlier file, or of a folder. Windows and macOS ignore case.
 fn make_distinct(files: &mut [File]) {
-    let all = BTreeSet::from_iter(files.iter().map(|file| file.name.clone()));
+    let all = BTreeSet::from_iter(files.iter().map(|file| file.name.to_lowercase()));
     let is_folder = |name: &str| {
         let prefix = format!("{name}/");
         all.range(prefix.clone()..).next().is_some_and(|below| below.starts_with(&prefix))
     };
+    let is_taken = |name: &str| all.contains(name) || is_folder(name);
     let mut numbers = BTreeMap::new();
     for file in files.iter_mut().filter(|file| !file.name.ends_with('/')) {
-        let own = all.get(&file.name).expect("the set has every name");
-        let number: &mut u32 = numbers.entry(own).or_default();
+        let folded = all.get(&file.name.to_lowercase()).expect("the set has every name");
+        let number: &mut u32 = numbers.entry(folded).or_default();
         *number += 1;
-        if *number == 1 && !is_folder(own) {
+        if *number == 1 && !is_folder(folded) {
             continue;
         }
+        let own = &file.name;
         let dot = own.rfind('.').filter(|dot| !own[*dot..].contains('/')).unwrap_or(own.len());
         let numbered = |number: u32| format!("{} ({number}){}", &own[..dot], &own[dot..]);
-        while all.contains(&numbered(*number)) || is_folder(&numbered(*number)) {
+        while is_taken(&numbered(*number).to_lowercase()) {
             *number += 1;
         }
         file.name = numbered(*number);
