@@ -97,8 +97,14 @@ test("the page of a folder link", async (t) => {
   });
 
   await t.test("continues on a second page", async () => {
-    await forEachNumber(ENTRIES_PER_PAGE + 1, (number) => links.fill("many", { [`a&b #${1000 + number}`]: "" }));
-    await page.goto((await links.share("many")).url);
+    await forEachNumber(ENTRIES_PER_PAGE + 1, (number) => links.fill("weeks", { [`Week ${number}`]: "" }));
+    await page.goto((await links.share("weeks")).url);
+    assert.deepEqual(await namesIn("files"), Array.from({ length: ENTRIES_PER_PAGE + 1 }, (_, number) => `Week ${number}`));
+
+    // Long keys make a folder too large for one page.
+    const many = `${"long/".repeat(120)}many`;
+    await forEachNumber(ENTRIES_PER_PAGE + 1, (number) => links.fill(many, { [`a&b #${1000 + number}`]: "" }));
+    await page.goto((await links.share(many)).url);
     assert.equal((await namesIn("files")).length, ENTRIES_PER_PAGE);
     await follow("More");
     assert.deepEqual(await namesIn("files"), [`a&b #${1000 + ENTRIES_PER_PAGE}`]);

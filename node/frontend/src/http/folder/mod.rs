@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName};
-use holdfast_core::listing::{LIST_LIMIT_MAX, Query};
+use holdfast_core::listing::{LIST_LIMIT_MAX, Listing, Query};
 use http::{Response, StatusCode};
 use node_http::reply;
 use node_http::view::{parameter, view_of};
@@ -19,6 +19,8 @@ use page::FolderPage;
 
 /// An entry's name and links can take eleven times the bytes of its key, and the page must fit a listing's memory.
 const INDEX_ENTRIES: usize = 250;
+/// A folder of up to 1,000 entries whose keys have no more bytes than this is one page, so that all of it is in natural order.
+const WHOLE_FOLDER_KEY_BYTES_MAX: usize = 128 << 10;
 
 /// A request for a path that ends with a slash.
 pub(super) struct FolderRequest<'a> {
@@ -53,12 +55,17 @@ pub(super) async fn index(
         return Box::pin(archive::download(api, context, folder, query, charge)).await;
     }
     let prefix = folder.key.as_str();
-    let limit = if is_navigation { INDEX_ENTRIES } else { LIST_LIMIT_MAX };
     let after =
         parameter(query, "after").filter(|after| !after.is_empty()).map(|after| [prefix, &after].concat());
-    let page = api
-        .list(context, Query::new(folder.bucket.clone(), prefix, Some("/"), after.as_deref(), limit)?)
-        .await?;
+    let list = async |limit| {
+        api.list(context, Query::new(folder.bucket.clone(), prefix, Some("/"), after.as_deref(), limit)?)
+            .await
+    };
+    let mut page = list(LIST_LIMIT_MAX).await?;
+    if is_navigation && !fits_one_page(&page) {
+        drop(page);
+        page = list(INDEX_ENTRIES).await?;
+    }
     let folders = Vec::from_iter(page.prefixes.iter().map(|key| &key[prefix.len()..]));
     let files = page.objects.iter().map(|(key, _, object)| (&key.as_str()[prefix.len()..], object));
     let files = Vec::from_iter(files.filter(|(name, _)| !name.is_empty()));
@@ -82,4 +89,10 @@ pub(super) async fn index(
         opens_originals: context.principal.folder_image().is_empty(),
     };
     Ok(page.into_response())
+}
+
+fn fits_one_page(listing: &Listing) -> bool {
+    let of_files = listing.objects.iter().map(|(key, ..)| key.as_str().len());
+    let key_bytes: usize = listing.prefixes.iter().map(String::len).chain(of_files).sum();
+    listing.next_after.is_none() && key_bytes <= WHOLE_FOLDER_KEY_BYTES_MAX
 }
