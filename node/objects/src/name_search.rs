@@ -7,8 +7,8 @@ use unicode_normalization::UnicodeNormalization as _;
 /// The accents of Latin, Greek and Cyrillic letters. The marks of other scripts, such as Devanagari's vowels, are letters.
 const ACCENTS: RangeInclusive<char> = '\u{300}'..='\u{36f}';
 /// Letters whose stroke or ligature does not decompose, with what people type for them.
-const PLAIN_LETTERS: [(char, &str); 6] =
-    [('ς', "σ"), ('ø', "o"), ('ł', "l"), ('đ', "d"), ('æ', "ae"), ('œ', "oe")];
+const PLAIN_LETTERS: [(char, &str); 7] =
+    [('ß', "ss"), ('ς', "σ"), ('ø', "o"), ('ł', "l"), ('đ', "d"), ('æ', "ae"), ('œ', "oe")];
 
 /// The words that a key must all contain, in any order, case and Unicode form, and with or without accents.
 pub(crate) struct NameSearch {
@@ -37,7 +37,7 @@ fn folded(text: &str) -> String {
     if text.is_ascii() {
         return text.to_ascii_lowercase();
     }
-    let lower = text.to_uppercase().to_lowercase();
+    let lower = String::from_iter(text.nfkd()).to_uppercase().to_lowercase();
     let plain: String = lower.nfd().filter(|letter| !ACCENTS.contains(letter)).nfc().collect();
     PLAIN_LETTERS.iter().fold(plain, |text, (letter, typed)| text.replace(*letter, typed))
 }
@@ -55,6 +55,8 @@ mod tests {
             ("sales q3", "Q3 sales.xlsx"),
             (" q3\u{3000}sales ", "sales/2026-Q3.xlsx"),
             ("strasse", "Straße"),
+            ("gross", "GROẞ"),
+            ("abc", "ＡＢＣ"),
             ("lodz", "Łódź"),
             ("istanbul", "İstanbul"),
             ("οδοσ", "Οδός"),
