@@ -7,21 +7,27 @@ use std::process::{Command, Stdio};
 
 use crate::{page, workspace};
 
-/// The crates that depend on the choice of registries. The tests cannot reuse the demo's build of them, so it does not optimize them.
-const ABOVE_REGISTRY: [&str; 13] = [
-    "cluster",
-    "blobs",
-    "replication",
-    "maintenance",
-    "backend",
-    "settings",
+/// The crates that depend on the choice of registries, without their `node-`. The tests cannot reuse the demo's build of them, so it
+/// neither optimizes nor lints them.
+const ABOVE_REGISTRY: [&str; 18] = [
     "access",
-    "hooks",
-    "objects",
-    "http",
-    "s3",
+    "backend",
+    "backup",
+    "blobs",
+    "cli",
+    "cluster",
     "frontend",
+    "hooks",
+    "http",
+    "machine",
+    "maintenance",
+    "mirror",
+    "objects",
+    "replication",
+    "s3",
+    "s3-formats",
     "server",
+    "settings",
 ];
 
 /// The npm package, the page and the node; the node's binary.
@@ -46,12 +52,19 @@ pub(crate) fn demo_node(with_etcd: bool) -> Result<PathBuf, String> {
     let features = if with_etcd { "--features=node/heic,node/etcd" } else { "--features=node/heic" };
     // The dependencies get the features of the tests, which then reuse them.
     let packages = ["--package=node", "--package=uniform-features", "--no-default-features", features];
-    let unoptimized = ABOVE_REGISTRY.map(|name| {
-        ["opt-level=0", "incremental=false"]
-            .map(|setting| format!("--config=profile.dev.package.node-{name}.{setting}"))
-    });
-    let build =
-        || run(workspace::cargo(["build", "--bin=node"]).args(packages).args(unoptimized.as_flattened()));
+    let crates = ABOVE_REGISTRY.map(|name| format!("node-{name}"));
+    let mut settings = Vec::from_iter(
+        crates.iter().flat_map(|name| [format!("{name}.opt-level=0"), format!("{name}.incremental=false")]),
+    );
+    // The tests resize hundreds of photos, and the demo a few.
+    settings.push("node-images.opt-level=1".to_owned());
+    let build = || {
+        let mut cargo = workspace::cargo(["build", "--bin=node"]);
+        cargo
+            .args(packages)
+            .args(settings.iter().map(|setting| format!("--config=profile.dev.package.{setting}")));
+        run(cargo.env("HOLDFAST_WITHOUT_LINTS", crates.join(" ")))
+    };
     // The node embeds the page. While there is none to replace, the two builds cannot disturb each other.
     if workspace::repository().join("client-wasm/page/dist").exists() {
         page()?;
