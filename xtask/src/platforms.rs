@@ -26,8 +26,10 @@ pub(crate) fn check_macos() -> Result<(), String> {
     let no_compiler = repository().join("xtask/empty-cc");
     let mut check = cargo(["check", "--package=node", "--bin=node", "--profile=cross", "--target", MACOS]);
     check.env("CC_aarch64_apple_darwin", no_compiler).env("AR_aarch64_apple_darwin", "ar");
-    // jemalloc's build script then looks for this library, which nothing links, instead of running its configure script.
-    run(check.env("AARCH64_APPLE_DARWIN_JEMALLOC_OVERRIDE", "/nonexistent/libjemalloc.a").env("SDKROOT", "/"))
+    // With this variable, jemalloc's build script names a library instead of running its configure script. Nothing links it.
+    let no_library = target()?.join("libjemalloc.a");
+    std::fs::write(&no_library, "").map_err(|error| format!("{}: {error}", no_library.display()))?;
+    run(check.env("AARCH64_APPLE_DARWIN_JEMALLOC_OVERRIDE", no_library).env("SDKROOT", "/"))
 }
 
 fn add_target(name: &str) -> Result<(), String> {
