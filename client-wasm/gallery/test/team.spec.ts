@@ -172,7 +172,9 @@ describe("a team drive", { timeout: 300_000 }, () => {
     folderLink = await alice.getByRole("textbox", { name: "Link" }).inputValue();
     const index = await bob.goto(folderLink).then(() => bob.content());
     assert.match(index, />plan\.txt</);
-    assert.doesNotMatch(index, /<b>|><\/a>/, "names are text, and the folder's marker is no entry");
+    const names = await bob.locator("li .name").allTextContents();
+    assert(names.includes("Day #2 <b>"), `names are text: ${names}`);
+    assert(!names.includes(""), "the folder's marker is no entry");
     assert.equal(await (await fetch(`${folderLink}plan.txt`)).text(), "Leave at six");
   });
 
