@@ -25,13 +25,13 @@ pub enum KeyCommand {
         /// data: objects. monitor: status and metrics. backup: reads everything. admin: everything
         #[arg(long, default_value = "data", value_parser = ["data", "monitor", "backup", "admin"])]
         role: String,
-        /// The only bucket of a data key [default: all]
+        /// The only bucket of a scoped key [default: all]
         #[arg(long, value_parser = BucketName::new)]
         bucket: Option<BucketName>,
-        /// The only key prefix of a data key
+        /// The only key prefix of a scoped key
         #[arg(long)]
         prefix: Option<String>,
-        /// What a data key may do: read, list, create, replace, delete, share, history, purge, grant [default: the first five]
+        /// What a scoped key may do: read, list, create, replace, delete, share, history, purge, grant [default: the first five]
         #[arg(long, value_delimiter = ',')]
         verbs: Vec<Verb>,
         /// In place of those three, and up to 100 times, such as read,list:photos/public/ or uploads

@@ -92,7 +92,7 @@ impl StoredKey {
             && self.more_scopes.is_empty());
         match &*self.role {
             "admin" | "monitor" | "backup" if has_scope => {
-                Err(invalid("only a data key has a bucket, a prefix or verbs"))
+                Err(invalid("only a scoped key (role data) has a bucket, a prefix or verbs"))
             }
             "admin" => Ok(Caller::Admin),
             "monitor" => Ok(Caller::Monitor),
@@ -223,7 +223,7 @@ pub fn narrowed(
         Caller::Key(rights) => rights.clone(),
         _ => {
             return Err(invalid(
-                "a Policy narrows only an admin or data key: a user's rights come from the bucket's rules",
+                "a Policy narrows only an admin or scoped key: a user's rights come from the bucket's rules",
             ));
         }
     };
@@ -249,7 +249,7 @@ pub fn check_labels(name: &str, description: &str) -> Result<(), Error> {
 
 fn scope(bucket: &str, prefix: &str, verbs: &[String]) -> Result<Scope, Error> {
     if verbs.is_empty() {
-        return Err(invalid("a data key needs at least one verb"));
+        return Err(invalid("a scoped key needs at least one verb"));
     }
     if prefix.len() > KEY_BYTES_MAX || prefix.contains(char::is_control) {
         return Err(invalid("a key's prefix has at most 1024 bytes, without control characters"));

@@ -35,7 +35,7 @@ export function SignInForm({ error, onToken, onIssuer }: Props) {
       )}
       {offer.issuers.length > 0 && <SingleSignOn issuers={offer.issuers} onIssuer={onIssuer} />}
       <p className="muted">
-        Use an admin, monitor or data key, or a user's JWT. The first admin key is in <code>admin.key</code>, written by{" "}
+        Use an admin, monitor or scoped key, or a user's JWT. The first admin key is in <code>admin.key</code>, written by{" "}
         <code>holdfast init</code>.
       </p>
       <Field
