@@ -57,7 +57,7 @@ test("a killed node's folder", async (t) => {
       [node, /failed with exit status: 3/, command("cat disk.key; exit 3")],
       [node, /not both/, KEY, command("cat disk.key")],
       [node, /No such file/, "--encryption-key-file=absent"],
-      [node, /inside the data folder/, "--encryption-key-file=node/inside.key"],
+      [node, /inside the data directory/, "--encryption-key-file=node/inside.key"],
       [plain, /is not encrypted/, KEY],
     ]) {
       refusing.flags = flags;

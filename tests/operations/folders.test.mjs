@@ -99,7 +99,7 @@ test("a list, a range or quotes are no data folder, unless it is already a store
   for (const name of ["d1,d2", "d{1...4}", '"data"']) {
     const program = scope.spawn(name, binary, ["serve", `--client-listen=${server.address}`, "--peer-listen=127.0.0.1:0"], { HOLDFAST_DATA_DIR: name });
     assert.notEqual(await within(60_000, name, program.exited), 0);
-    assert.match(program.stderr, /one local folder/);
+    assert.match(program.stderr, /one local directory/);
     assert(!existsSync(join(scope.folder, name)));
   }
   renameSync(server.folder, join(scope.folder, "d1,d2"));

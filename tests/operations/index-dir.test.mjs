@@ -234,7 +234,7 @@ describe("index-dir", { concurrency: true }, () => {
       await third.stop("SIGKILL");
       wipe(third.ssd);
       third.usesSsd = false;
-      await third.assertRefusesToStart(/If the index is lost, delete the file index-dir in the data folder/);
+      await third.assertRefusesToStart(/If the index is lost, delete the file index-dir in the data directory/);
       for (const disk of third.disks) rmSync(join(disk, "index-dir"));
       await third.start();
       await cluster.untilHealthy();
@@ -276,8 +276,8 @@ describe("index-dir", { concurrency: true }, () => {
       [["--data-dir=a", "--index-dir=ssd"], /needs replicas on other machines/],
       [["--data-dirs=a,b,c", "--index-dir=ssd"], /needs replicas on other machines/],
       [[REGISTRY, "--replication=1", "--data-dir=a", "--index-dir=ssd"], /needs replicas on other machines/],
-      [[REGISTRY, "--data-dir=a", "--index-dir=a/index"], /inside a data folder/],
-      [[REGISTRY, "--data-dirs=a,b", "--index-dir=b"], /inside a data folder/],
+      [[REGISTRY, "--data-dir=a", "--index-dir=a/index"], /inside a data directory/],
+      [[REGISTRY, "--data-dirs=a,b", "--index-dir=b"], /inside a data directory/],
       [[REGISTRY, "--data-dir=a", "--index-dir=ssd"], /has no marker/],
     ]) {
       const program = scope.spawn(flags.join(" "), binary, ["serve", ...addresses, ...flags]);

@@ -125,8 +125,8 @@ describe("holdfast server", { concurrency: true }, () => {
     const unsupported = ["KMS_SECRET_KEY", "IDENTITY_LDAP_SERVER_ADDR", "NOTIFY_KAFKA_ENABLE_A", "AUDIT_WEBHOOK_ENABLE"];
     for (const [args, variables, message] of [
       [["old{1...2}"], {}, /old2.*\.minio\.sys.*docs\/minio\.md/],
-      [[], {}, /give a folder/],
-      ...["d{1..4}", "d{4...1}", "d{1...33}", "http://127.0.0.{1...4}/data"].map((folder) => [[folder], {}, /local folders/]),
+      [[], {}, /give a directory/],
+      ...["d{1..4}", "d{4...1}", "d{1...33}", "http://127.0.0.{1...4}/data"].map((folder) => [[folder], {}, /local directories/]),
       [["data", "--sftp=address=127.0.0.1:0"], {}, /--sftp/],
       [["data"], { ROOT_USER: "alone" }, /MINIO_ROOT_PASSWORD/],
       [["data"], { ROOT_USER: "admin", ROOT_PASSWORD: "short" }, /password/i],

@@ -46,7 +46,7 @@ impl KeptView {
         let nodes: BTreeMap<String, String> = nodes.collect::<io::Result<_>>()?;
         let nodes = serde_json::to_string(&nodes).map_err(io::Error::other)?;
         if let Err(error) = checked_file::write(disk, NODES_FILE, &nodes) {
-            tracing::error!(%error, "cannot store the node addresses in the data folder");
+            tracing::error!(%error, "cannot store the node addresses in the data directory");
         }
         Ok(())
     }

@@ -476,7 +476,7 @@ impl Cluster {
         let missed = missed.filter(|partition| !(self.has_voted)(*partition)).count();
         if missed > 0 {
             drop(self.peers.identity.gate.refused.set(format!(
-                "this data folder is an older copy: the cluster has moved {missed} partitions to this node that the folder \
+                "this data directory is an older copy: the cluster has moved {missed} partitions to this node that the directory \
                  never received, and serving them would lose objects. {}",
                 crate::restore::remedy(&self.registry)
             )));
@@ -507,7 +507,7 @@ impl Cluster {
             Ok(()) => self.set_view(view),
             Err(error) => {
                 sometimes!("a layout cannot be kept on the disk");
-                tracing::error!(%error, "cannot store the layout in the data folder: the previous layout stays in force; \
+                tracing::error!(%error, "cannot store the layout in the data directory: the previous layout stays in force; \
                  check the disk's free space and health");
                 return false;
             }

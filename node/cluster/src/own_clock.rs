@@ -16,7 +16,7 @@ const STORE_EVERY_MS: u64 = 3_600_000;
 
 /// What an operator does about a jump.
 pub const CLOCK_REMEDY: &str =
-    "correct the clock or, if it is right, create the file accept-clock in the node's data folder";
+    "correct the clock or, if it is right, create the file accept-clock in the node's data directory";
 
 /// This node's wall clock.
 pub struct OwnClock {

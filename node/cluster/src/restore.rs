@@ -40,22 +40,22 @@ pub async fn check_restored(env: &Env, registry: &Registry, node: NodeId) -> Res
             Ok(Restore::Join(cluster)) => break cluster,
             Ok(Restore::Refuse) => {
                 return Err(format!(
-                    "this data folder is marked as restored ({ACCEPT_STALE_FILE}), but the registry's layout is not the \
+                    "this data directory is marked as restored ({ACCEPT_STALE_FILE}), but the registry's layout is not the \
                      one of its backup, and using it would lose objects. {}",
                     remedy(registry)
                 ));
             }
             Ok(Restore::Preempted) => {
                 return Err(format!(
-                    "this data folder is marked as restored ({ACCEPT_STALE_FILE}), but a node without that mark has filled \
-                     the emptied registry, and its later deletes would undo the restore: restore its folder too, or empty \
+                    "this data directory is marked as restored ({ACCEPT_STALE_FILE}), but a node without that mark has filled \
+                     the emptied registry, and its later deletes would undo the restore: restore its directory too, or empty \
                      it. {}",
                     remedy(registry)
                 ));
             }
             Ok(Restore::Newer) => {
                 return Err(format!(
-                    "this data folder is marked as restored ({ACCEPT_STALE_FILE}), but its layout is newer than the one \
+                    "this data directory is marked as restored ({ACCEPT_STALE_FILE}), but its layout is newer than the one \
                      that the cluster was restored with: replace it with its archive. If it is that archive, repeat the \
                      restore, and start this node first. See docs/backup.md"
                 ));
@@ -63,18 +63,18 @@ pub async fn check_restored(env: &Env, registry: &Registry, node: NodeId) -> Res
             Ok(Restore::Found) => {}
             Err(error) => {
                 if !std::mem::replace(&mut is_told, true) {
-                    tracing::warn!(error, "a restored data folder is waiting for the registry");
+                    tracing::warn!(error, "a restored data directory is waiting for the registry");
                 }
                 sleep(RETRY_EVERY).await;
             }
         }
     };
     tracing::info!(
-        "continuing as a restored cluster: data folders that were not restored are refused from now on"
+        "continuing as a restored cluster: data directories that were not restored are refused from now on"
     );
     let view = ClusterView::new(Arc::new(Layout { cluster, ..Layout::clone(&stored.layout) }), stored.nodes);
     let kept = on_disk(env, move |disk| KeptView::default().keep(disk, &view)).await;
-    kept.map_err(|error| format!("cannot store the layout in the restored data folder: {error}"))
+    kept.map_err(|error| format!("cannot store the layout in the restored data directory: {error}"))
 }
 
 /// Also carries out [`Restore::Found`], which it answers only if another node was quicker.
@@ -99,7 +99,7 @@ async fn decide(env: &Env, registry: &Registry, node: NodeId, stored: &Layout) -
 pub(crate) fn remedy(registry: &Registry) -> String {
     format!(
         "To restore the whole cluster: stop every node, empty the registry (`etcdctl del --prefix {}`, or remove the \
-         --registry-dir), and start the restored folders, each with the file {ACCEPT_STALE_FILE}. To bring back only this \
+         --registry-dir), and start the restored directories, each with the file {ACCEPT_STALE_FILE}. To bring back only this \
          node, start it with an empty --data-dir. See docs/backup.md",
         registry.prefix()
     )

@@ -82,7 +82,7 @@ fn check_not_converted(disk: &dyn Disk) -> Result<(), UnlockError> {
             Err(UnlockError::Refused("is not completely converted: run `holdfast folder encrypt` again"))
         }
         _ if file.starts_with(RETIRED) => Err(UnlockError::Refused(
-            "was converted by `holdfast folder encrypt`: use the new folder, and wipe this one",
+            "was converted by `holdfast folder encrypt`: use the new directory, and wipe this one",
         )),
         _ => Ok(()),
     })
@@ -131,7 +131,7 @@ fn write_key(disk: &dyn Disk, keys: &OperatorKeys, ambient: &dyn Ambient) -> Res
             written => written?,
         }
     }
-    tracing::info!("the data folder's key is now wrapped by the first encryption key");
+    tracing::info!("the data directory's key is now wrapped by the first encryption key");
     Ok(key)
 }
 
@@ -150,7 +150,7 @@ impl fmt::Display for UnlockError {
                 f.write_str("is in use by another process")
             }
             Self::Io(error) if error.kind() == io::ErrorKind::InvalidData => f.write_str(
-                "has no intact file folder-key-1 or folder-key-2: restore one from a copy of the folder",
+                "has no intact file folder-key-1 or folder-key-2: restore one from a copy of the directory",
             ),
             Self::Io(error) if error.kind() == io::ErrorKind::StorageFull => f.write_str("has no space for its key files: free 16 KiB. During a rotation, it starts with the old key listed first"),
 Self::Io(error) => write!(f, "cannot be used: {error}"),

@@ -121,7 +121,7 @@ impl Collector for ReportCollector {
         let gauges = [
             ("held_records", "Records on this node, tombstones included", Some(report.records)),
             ("held_bytes", "Bytes of keys, heads and bodies on this node", Some(report.bytes)),
-            ("disk_free_bytes", "Free space on the data folder's disk", Some(report.free_bytes)),
+            ("disk_free_bytes", "Free space on the data directory's disk", Some(report.free_bytes)),
             ("index_free_bytes", "Free space on the device of index-dir", report.index_free_bytes),
             ("census_age_seconds", "Time since the last anti-entropy round", seconds(report.census_ms_ago)),
             ("scrub_age_seconds", "Time since the last completed scrub", seconds(report.scrubbed_ms_ago)),

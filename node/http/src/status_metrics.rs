@@ -37,7 +37,7 @@ impl Collector for StatusCollector {
         )?;
         if let Some(machine) = &status.machine {
             let disks = machine.disks.iter().map(|(folder, fault)| (&**folder, fault.is_empty().into()));
-            gauges(encoder, ("disk_up", "1 while the node of a folder runs"), "folder", disks)?;
+            gauges(encoder, ("disk_up", "1 while the node of a directory runs"), "folder", disks)?;
             let members = machine.etcd_members.iter().map(|member| (&*member.url, member.healthy.into()));
             gauges(encoder, ("etcd_member_up", "1 while a member of etcd is healthy"), "member", members)?;
             if let at @ 1.. = machine.etcd_certificate_expires_unix_s {

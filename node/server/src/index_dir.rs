@@ -75,7 +75,7 @@ impl IndexDir<'_> {
         }
         match Store::open(self.env, StoreOptions { index_dir: None, ..options }).await {
             Ok(store) => drop(store.close().await),
-            Err(error) => tracing::error!(%error, "cannot move the index back into the data folder"),
+            Err(error) => tracing::error!(%error, "cannot move the index back into the data directory"),
         }
     }
 

@@ -72,15 +72,15 @@ pub enum ServeError {
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The layout kept in the data folder cannot be read.
-    #[error("the layout stored in the data folder cannot be read: {0}")]
+    #[error("the layout stored in the data directory cannot be read: {0}")]
     Layout(io::Error),
     /// A setting is refused by the registry's rules.
     #[error("{0}")]
     Registry(Invalid),
     /// The registry and the data folder are of two clusters.
     #[error(
-        "the registry holds another cluster named {0:?}, not the one this data folder belongs to: \
-         check --etcd and --cluster. If that cluster was restored from backups, restore this folder too, \
+        "the registry holds another cluster named {0:?}, not the one this data directory belongs to: \
+         check --etcd and --cluster. If that cluster was restored from backups, restore this directory too, \
          and create the file accept-stale in it. To join that cluster instead, and only if this node's objects \
          are not needed, start with an empty --data-dir"
     )]
@@ -117,8 +117,10 @@ pub fn serve_on(
     Box::pin(async move {
         let disk =
             node_encryption::unlock(env.disk.clone(), settings.security.encryption.as_ref(), &*env.ambient);
-        let env =
-            Env { disk: disk.map_err(|why| ServeError::Refused(format!("the data folder {why}")))?, ..env };
+        let env = Env {
+            disk: disk.map_err(|why| ServeError::Refused(format!("the data directory {why}")))?,
+            ..env
+        };
         let accept_loss = Arc::new(AtomicBool::new(settings.accept_loss));
         let secrets = host.secrets.borrow().clone().map(|secrets| watch::Sender::new(InUse::new(secrets)));
         let mut lives = Lives { mends: false, damage: Arc::default(), accept_loss, secrets };

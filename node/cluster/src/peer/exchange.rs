@@ -241,7 +241,7 @@ impl Exchange {
         let (answer, pass) = match asker {
             // The answer tells it that its id is taken.
             Ok(asker) if asker == self.me.node => {
-                (pong, Err("it was started on a copy of this node's data folder, or is this node calling the one that it replaces".to_owned()))
+                (pong, Err("it was started on a copy of this node's data directory, or is this node calling the one that it replaces".to_owned()))
             }
             Ok(asker) => match self.me.gate.admit(asker, ping.standing) {
                 Ok(pass) => (pong, Ok(pass)),

@@ -49,9 +49,9 @@ impl Holder {
     /// Why another process may not use this holder's id, and what to do.
     pub fn refusal(&self, node: NodeId) -> String {
         format!(
-            "node id {node} is held by the node at {} (peer address {}): this data folder is a clone or an older copy of \
+            "node id {node} is held by the node at {} (peer address {}): this data directory is a clone or an older copy of \
              that node's, and voting with it would lose acknowledged writes. Start with an empty --data-dir to join as a \
-             new node. To restore the whole cluster from copies of all folders, with the file {ACCEPT_STALE_FILE}, follow \
+             new node. To restore the whole cluster from copies of all directories, with the file {ACCEPT_STALE_FILE}, follow \
              docs/backup.md",
             self.client_url.escape_debug(),
             self.peer_address.escape_debug(),

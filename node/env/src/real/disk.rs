@@ -49,7 +49,7 @@ impl RealDisk {
         if relative.components().any(|part| !matches!(part, Component::Normal(_))) {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidInput,
-                format!("{path:?} is not a path below the data folder"),
+                format!("{path:?} is not a path below the data directory"),
             ));
         }
         Ok(self.root.join(relative))
@@ -166,7 +166,7 @@ pub fn check_writable(root: &Path, entries: &[&str]) -> Result<(), String> {
     let mut own = ["", LOCK_FILE].iter().chain(entries).map(|name| root.join(name));
     own.try_for_each(|path| match accessat(CWD, &path, Access::READ_OK | Access::WRITE_OK, AtFlags::EACCESS) {
         Err(error @ (Errno::ACCESS | Errno::ROFS)) => Err(format!(
-            "{} is not writable by this user (uid {}): {error}. Give the whole data folder to the node's user with chown -R",
+            "{} is not writable by this user (uid {}): {error}. Give the whole data directory to the node's user with chown -R",
             path.display(),
             rustix::process::geteuid().as_raw()
         )),

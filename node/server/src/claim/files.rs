@@ -32,7 +32,7 @@ pub(super) fn advance(
             let reset =
                 own.ok().flatten().map(|(_, holder)| holder).unwrap_or_default().incarnation.reset(unix_ms);
             tracing::warn!(
-                "possible data loss: continuing with this data folder because of the file {ACCEPT_STALE_FILE}"
+                "possible data loss: continuing with this data directory because of the file {ACCEPT_STALE_FILE}"
             );
             Holder { incarnation: reset, ..Holder::default() }
         }

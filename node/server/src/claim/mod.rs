@@ -69,7 +69,7 @@ impl Claim {
                 before
             }
             Err(error) => {
-                tracing::warn!(%error, "the incarnation cannot be stored: a copy of this data folder may go unnoticed");
+                tracing::warn!(%error, "the incarnation cannot be stored: a copy of this data directory may go unnoticed");
                 Holder::default()
             }
         };
@@ -194,6 +194,6 @@ pub(crate) async fn check_level(env: &Env) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the data folder is at feature level {level}, and this software supports only {supported}: upgrade it"
+        "the data directory is at feature level {level}, and this software supports only {supported}: upgrade it"
     ))
 }

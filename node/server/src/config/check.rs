@@ -170,7 +170,7 @@ impl Settings {
             .map_err(|invalid| wrong(invalid.to_string()))?;
         for (name, folder) in [("data-dir", &input.data_dir), ("registry-dir", &input.registry_dir)] {
             if folder.as_ref().is_some_and(|folder| folder.as_os_str().is_empty()) {
-                return Err(wrong(format!("{name} is empty: give a folder, or leave the setting out")));
+                return Err(wrong(format!("{name} is empty: give a directory, or leave the setting out")));
             }
         }
         let folders = [&input.data_dir, &input.state_dir, &input.registry_dir].into_iter().flatten();
@@ -298,7 +298,7 @@ fn check_visible(folder: &Path) -> Result<(), ConfigError> {
     let text = folder.to_string_lossy();
     if (text.contains(char::is_control) || text.trim() != text) && !folder.exists() {
         return Err(wrong(format!(
-            "the folder {text:?} has a control character or a space at one end: remove that, or create the folder first"
+            "the directory {text:?} has a control character or a space at one end: remove that, or create the directory first"
         )));
     }
     Ok(())
@@ -311,7 +311,7 @@ pub(super) fn check_one_folder(folder: &Path) -> Result<(), ConfigError> {
         text.starts_with(['"', '\'']) || [",", "...", "://", " /"].iter().any(|part| text.contains(part));
     if is_odd && !folder.join(crate::store::IDENTITY_FILE).exists() {
         return Err(wrong(format!(
-            "data-dir is {text:?}: give one local folder, without quotes, lists or ranges. For a folder that really has this name, give a symbolic link to it"
+            "data-dir is {text:?}: give one local directory, without quotes, lists or ranges. For a directory that really has this name, give a symbolic link to it"
         )));
     }
     Ok(())

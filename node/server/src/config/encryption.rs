@@ -51,7 +51,7 @@ fn read(file: &Path, folders: &[PathBuf]) -> io::Result<String> {
         .is_ok_and(|file| folders.iter().flat_map(fs::canonicalize).any(|folder| file.starts_with(folder)))
     {
         return Err(io::Error::other(
-            "it is inside the data folder, where it protects nothing: keep it on another device",
+            "it is inside the data directory, where it protects nothing: keep it on another device",
         ));
     }
     text_of(fs::File::open(file)?)

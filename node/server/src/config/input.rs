@@ -29,25 +29,25 @@ pub struct SettingsInput {
     #[serde(skip)]
     pub config: Option<PathBuf>,
 
-    /// The data folder; created if missing. Never share it between nodes or copy it. Repeated, it means --data-dirs [default: holdfast-data]
-    #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "FOLDER")]
+    /// The data directory; created if missing. Never share it between nodes or copy it. Repeated, it means --data-dirs [default: holdfast-data]
+    #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIRECTORY")]
     pub data_dir: Option<PathBuf>,
 
-    /// One data folder for each disk. After the first start, a new or empty one needs `holdfast disk add` [default: none]
-    #[arg(long, env = "HOLDFAST_DATA_DIRS", value_name = "FOLDER,…", value_delimiter = ',')]
+    /// One data directory for each disk. After the first start, a new or empty one needs `holdfast disk add` [default: none]
+    #[arg(long, env = "HOLDFAST_DATA_DIRS", value_name = "DIRECTORY,…", value_delimiter = ',')]
     pub data_dirs: Option<Vec<PathBuf>>,
 
     /// Allow several of --data-dirs on one device [default: false]
     #[arg(long, env = "HOLDFAST_ALLOW_SHARED_DEVICE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
     pub allow_shared_device: Option<bool>,
 
-    /// With --data-dirs or --run-etcd: a folder for the state that belongs to no disk [default: holdfast-state]
-    #[arg(long, env = "HOLDFAST_STATE_DIR", value_name = "FOLDER")]
+    /// With --data-dirs or --run-etcd: a directory for the state that belongs to no disk [default: holdfast-state]
+    #[arg(long, env = "HOLDFAST_STATE_DIR", value_name = "DIRECTORY")]
     pub state_dir: Option<PathBuf>,
 
-    /// A folder on a faster device for the indexes of this machine's nodes. Mark it with `holdfast disk add`. Only in a
-    /// cluster of several machines [default: each data folder]
-    #[arg(long, env = "HOLDFAST_INDEX_DIR", value_name = "FOLDER")]
+    /// A directory on a faster device for the indexes of this machine's nodes. Mark it with `holdfast disk add`. Only in a
+    /// cluster of several machines [default: each data directory]
+    #[arg(long, env = "HOLDFAST_INDEX_DIR", value_name = "DIRECTORY")]
     pub index_dir: Option<PathBuf>,
 
     /// The memory to size budgets and caches for, at least 512Mi [default: the limit of the cgroup, or else the machine's]
@@ -59,11 +59,11 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_RUN_ETCD", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
     pub run_etcd: Option<bool>,
 
-    /// Only in a file: its paths are relative to its folder, which only the machine at `peer-advertise` may use.
+    /// Only in a file: its paths are relative to its directory, which only the machine at `peer-advertise` may use.
     #[arg(skip)]
     pub machine_folder: Option<bool>,
 
-    /// Cluster name; a data folder from another cluster is rejected [default: holdfast]
+    /// Cluster name; a data directory from another cluster is rejected [default: holdfast]
     #[arg(long, env = "HOLDFAST_CLUSTER", value_name = "NAME")]
     pub cluster: Option<String>,
 
@@ -91,7 +91,7 @@ pub struct SettingsInput {
     pub zone: Option<String>,
 
     /// Storage capacity of this node, such as 500G or 2Ti: load is spread in proportion [default: the size of
-    /// the disk with the data folder]
+    /// the disk with the data directory]
     #[arg(long, env = "HOLDFAST_CAPACITY", value_name = "BYTES")]
     pub capacity: Option<ByteCount>,
 
@@ -136,8 +136,8 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ETCD_PASSWORD", value_name = "PASSWORD", hide_env_values = true)]
     pub etcd_password: Option<Secret>,
 
-    /// Folder of the embedded registry, which the nodes of one machine share [default: none]
-    #[arg(long, env = "HOLDFAST_REGISTRY_DIR", value_name = "FOLDER")]
+    /// Directory of the embedded registry, which the nodes of one machine share [default: none]
+    #[arg(long, env = "HOLDFAST_REGISTRY_DIR", value_name = "DIRECTORY")]
     pub registry_dir: Option<PathBuf>,
 
     /// Replication factor of the first layout [default: 3; 1 for a standalone node]
@@ -285,7 +285,7 @@ pub struct SettingsInput {
     )]
     pub root_password: Option<Secret>,
 
-    /// Without other credentials, a standalone node makes the root user admin, with its password in the data folder's file
+    /// Without other credentials, a standalone node makes the root user admin, with its password in the data directory's file
     /// root-password [default: false]
     #[arg(long, env = "HOLDFAST_GENERATE_CREDENTIALS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
     pub generate_credentials: Option<bool>,
@@ -304,7 +304,7 @@ pub struct SettingsInput {
     pub root_password_file: Option<PathBuf>,
 
     /// With --root-user, in place of a secrets file: 32 or more random characters, the same on all nodes and never changed
-    /// [default: a standalone node keeps one in its data folder]
+    /// [default: a standalone node keeps one in its data directory]
     #[arg(
         long,
         env = "HOLDFAST_CLUSTER_SECRET",
@@ -314,7 +314,7 @@ pub struct SettingsInput {
     )]
     pub cluster_secret: Option<Secret>,
 
-    /// Encrypt the data folder with the key in this file: 64 hexadecimal digits. During a rotation, the old key follows on the next
+    /// Encrypt the data directory with the key in this file: 64 hexadecimal digits. During a rotation, the old key follows on the next
     /// line [default: none]
     #[arg(long, env = "HOLDFAST_ENCRYPTION_KEY_FILE", value_name = "FILE", help_heading = "Security")]
     pub encryption_key_file: Option<PathBuf>,
@@ -334,11 +334,11 @@ pub struct SettingsInput {
     #[serde(skip)]
     pub encryption_keys: Option<node_encryption::OperatorKeys>,
 
-    /// Declare that the data folder is on an encrypted volume. If all nodes do, S3 reports AES256 [default: false]
+    /// Declare that the data directory is on an encrypted volume. If all nodes do, S3 reports AES256 [default: false]
     #[arg(long, env = "HOLDFAST_ENCRYPTED_VOLUME", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
     pub encrypted_volume: Option<bool>,
 
-    /// For one start: serve a secured data folder without its secrets, or with another data key. Its rules, issuers and
+    /// For one start: serve a secured data directory without its secrets, or with another data key. Its rules, issuers and
     /// access keys no longer apply [default: false]
     #[arg(long, env = "HOLDFAST_ACCEPT_SECRETS_CHANGE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Security")]
     pub accept_secrets_change: Option<bool>,

@@ -63,7 +63,7 @@ impl MachineSettings {
         let faults = [
             (
                 input.data_dirs.is_some() && !(1..=DISKS_MAX).contains(&disks.len()),
-                "data-dirs must have 1 to 32 folders",
+                "data-dirs must have 1 to 32 directories",
             ),
             (
                 disks.iter().chain(&input.state_dir).any(|folder| folder.as_os_str().is_empty()),
@@ -155,7 +155,7 @@ fn index_dir(input: &SettingsInput) -> Result<Option<String>, ConfigError> {
     let mut folders =
         input.data_dir.iter().chain(input.data_dirs.iter().flatten()).filter_map(|folder| absolute(folder));
     if folders.any(|folder| Path::new(&text).starts_with(folder)) {
-        return Err(wrong("index-dir is inside a data folder: give a folder on another device"));
+        return Err(wrong("index-dir is inside a data directory: give a directory on another device"));
     }
     Ok(Some(text))
 }

@@ -40,7 +40,7 @@ const UNSUPPORTED: [(&str, &str, &str); 14] = [
 /// What `server` takes. The variables of `serve` apply too.
 #[derive(clap::Args, Clone, Debug)]
 pub struct MinioServer {
-    /// One folder for each disk, or ranges such as /data{1...4} [default: MINIO_VOLUMES]
+    /// One directory for each disk, or ranges such as /data{1...4} [default: MINIO_VOLUMES]
     #[arg(value_name = "DIR")]
     folders: Vec<String>,
     /// Where S3, the native API and the console listen [default: :9000]
@@ -49,7 +49,7 @@ pub struct MinioServer {
     /// A second address with the same services
     #[arg(long, value_name = "[HOST]:PORT")]
     console_address: Option<String>,
-    /// Serve TLS if this folder has public.crt and private.key [default: ~/.minio/certs]
+    /// Serve TLS if this directory has public.crt and private.key [default: ~/.minio/certs]
     #[arg(long, short = 'S', value_name = "DIR")]
     certs_dir: Option<PathBuf>,
     /// As --certs-dir DIR/certs
@@ -112,9 +112,9 @@ impl MinioServer {
             .try_for_each(|text| expand(text, &mut folders))?;
         match folders.iter().find(|folder| folder.join(".minio.sys").exists()) {
             Some(folder) => Err(wrong(format!(
-                "{folder:?} holds MinIO's data (.minio.sys), which Holdfast cannot read: give a new folder, and copy the objects as docs/minio.md shows"
+                "{folder:?} holds MinIO's data (.minio.sys), which Holdfast cannot read: give a new directory, and copy the objects as docs/minio.md shows"
             ))),
-            None if folders.is_empty() => Err(wrong("give a folder, as in `holdfast server /data`")),
+            None if folders.is_empty() => Err(wrong("give a directory, as in `holdfast server /data`")),
             None => Ok(folders),
         }
     }
@@ -298,7 +298,7 @@ impl Variables {
 fn expand(text: &str, folders: &mut Vec<PathBuf>) -> Result<(), ConfigError> {
     let fault = || {
         wrong(format!(
-            "{text:?}: give at most {FOLDERS_MAX} local folders, or ranges such as /data{{1...4}}. For several machines, see docs/deployment.md"
+            "{text:?}: give at most {FOLDERS_MAX} local directories, or ranges such as /data{{1...4}}. For several machines, see docs/deployment.md"
         ))
     };
     if text.is_empty() || text.contains("://") || folders.len() == FOLDERS_MAX {

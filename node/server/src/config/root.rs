@@ -151,7 +151,7 @@ pub(super) fn own_secret(
 
 pub(super) fn unlocked(folder: &Path, keys: Option<&OperatorKeys>) -> Result<Arc<dyn Disk>, ConfigError> {
     let open = || node_encryption::unlock(Arc::new(RealDisk::new(folder.to_owned())?), keys, &RealAmbient);
-    open().map_err(|why| wrong(format!("the data folder {} {why}", folder.display())))
+    open().map_err(|why| wrong(format!("the data directory {} {why}", folder.display())))
 }
 
 pub(super) fn secret_in(file: &dyn DiskFile) -> io::Result<Secret> {

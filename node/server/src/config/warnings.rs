@@ -83,7 +83,8 @@ pub fn warnings(settings: &Settings, variables: impl Iterator<Item = String>) ->
         folders.into_iter().filter(|(_, folder)| folder.to_string_lossy().starts_with(['~', '$']))
     {
         let meant = std::path::absolute(folder).unwrap_or_default();
-        warnings.push(format!("{name} is {folder:?}: ~ and $ are not expanded, so the folder is {meant:?}"));
+        warnings
+            .push(format!("{name} is {folder:?}: ~ and $ are not expanded, so the directory is {meant:?}"));
     }
     if let Some(capacity @ ..CAPACITY_BYTES_MIN) = settings.capacity {
         warnings.push(format!("capacity is {capacity} bytes: for gigabytes write \"{capacity}G\""));

@@ -8,12 +8,14 @@ use holdfast_core::error::{Code, Error};
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Another process has it.
-    #[error("the data folder is in use by another node: stop that one, or give this one a folder of its own")]
+    #[error(
+        "the data directory is in use by another node: stop that one, or give this one a directory of its own"
+    )]
     InUse,
     /// It belongs to another cluster.
     #[error(
-        "the data folder belongs to cluster {found:?}, not to {asked:?}: start it with --cluster \
-         {found} or with another data folder"
+        "the data directory belongs to cluster {found:?}, not to {asked:?}: start it with --cluster \
+         {found} or with another data directory"
     )]
     OtherCluster {
         /// The cluster that the folder belongs to.
@@ -23,21 +25,21 @@ pub enum OpenError {
     },
     /// It was secured, and the node has no secrets.
     #[error(
-        "the data folder belongs to a secured cluster, and this node has no secrets: anybody could read and delete \
+        "the data directory belongs to a secured cluster, and this node has no secrets: anybody could read and delete \
          every object. Give --secrets-file, or the root user that it was started with. To turn authentication off on \
          purpose, start once with --accept-secrets-change"
     )]
     NoSecrets,
     /// It was secured with another data key.
     #[error(
-        "the data folder was secured with another data-key than the one in --secrets-file: its rules, issuers and \
+        "the data directory was secured with another data-key than the one in --secrets-file: its rules, issuers and \
          access keys would be lost. Give the cluster's own secrets file or cluster-secret. During a rotation, list the new key \
          and then the old one, until this node has served with both. To give the settings up, start once with --accept-secrets-change"
     )]
     OtherSecrets,
     /// A newer version of Holdfast wrote it.
     #[error(
-        "the data folder has format {found}, this version reads up to {newest}: start it with the newer \
+        "the data directory has format {found}, this version reads up to {newest}: start it with the newer \
          version that wrote it"
     )]
     NewerFormat {
@@ -48,13 +50,13 @@ pub enum OpenError {
     },
     /// What is on the disk cannot be what was written: never papered over.
     #[error(
-        "the data folder is corrupt: {0}. Restore it from a backup. Or, only if other nodes have \
-         replicas of all its data, start this node with an empty folder: it joins as a new node and \
+        "the data directory is corrupt: {0}. Restore it from a backup. Or, only if other nodes have \
+         replicas of all its data, start this node with an empty directory: it joins as a new node and \
          is repopulated by rebalancing"
     )]
     Damaged(String),
     /// The disk failed.
-    #[error("the data folder cannot be used: {0}")]
+    #[error("the data directory cannot be used: {0}")]
     Io(#[from] io::Error),
 }
 

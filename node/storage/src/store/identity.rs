@@ -61,7 +61,7 @@ impl Identity {
         let identity = Self::parse(std::str::from_utf8(&bytes).map_err(|_| damaged("it is not text"))?)?;
         if (identity.format == FORMAT_ENCRYPTED) != disk.is_encrypted() {
             return Err(damaged(
-                "it disagrees with the files folder-key-1 and folder-key-2 on whether the folder is encrypted",
+                "it disagrees with the files folder-key-1 and folder-key-2 on whether the directory is encrypted",
             ));
         }
         Ok(Some(identity))

@@ -76,7 +76,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
         let meta = base.meta()?.ok_or_else(|| OpenError::Damaged(format!("{BASE_FILE} is empty")))?;
         // Another device can go back in time by itself.
         if placed.was_elsewhere && !is_log_complete(disk, meta.wal_first)? {
-            return Err(OpenError::Damaged(format!("{BASE_FILE} is older than the data folder")));
+            return Err(OpenError::Damaged(format!("{BASE_FILE} is older than the data directory")));
         }
         Ok((base, meta))
     };
@@ -132,7 +132,7 @@ pub(super) fn open(env: &Env, options: &StoreOptions) -> Result<Opened, OpenErro
     }
     if meta.node != identity.node {
         return Err(OpenError::Damaged(format!(
-            "{BASE_FILE} belongs to node {}, but the data folder to node {}",
+            "{BASE_FILE} belongs to node {}, but the data directory to node {}",
             meta.node, identity.node
         )));
     }
@@ -286,7 +286,7 @@ fn upgraded(disk: &dyn Disk, identity: Identity) -> Result<Identity, OpenError> 
     if identity.format >= FORMAT {
         return Ok(identity);
     }
-    tracing::info!(from = identity.format, to = FORMAT, "upgrading the data folder to a newer format");
+    tracing::info!(from = identity.format, to = FORMAT, "upgrading the data directory to a newer format");
     if identity.format < FORMAT_SUMMED {
         BaseFiles::IN_USE.add_sums(disk)?;
     }
@@ -332,6 +332,6 @@ fn check_unused(env: &Env, options: &StoreOptions) -> Result<(), OpenError> {
     if !unused {
         return Err(lost());
     }
-    tracing::info!("repeating an interrupted initialization of the data folder");
+    tracing::info!("repeating an interrupted initialization of the data directory");
     Ok(())
 }

@@ -32,7 +32,7 @@ pub(super) fn check(disk: &dyn Disk, meta: &Meta, options: &StoreOptions) -> Res
     }
     end_rotation(disk);
     tracing::warn!(
-        "the data folder was secured with another data key, and its access settings no longer apply: continuing \
+        "the data directory was secured with another data key, and its access settings no longer apply: continuing \
          because of --accept-secrets-change. Remove that setting now"
     );
     Ok(())

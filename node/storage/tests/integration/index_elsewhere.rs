@@ -141,7 +141,7 @@ async fn a_copy_of_the_data_folder_does_not_touch_the_index_of_the_running_node(
     let store = machine.start(Index::OnSsd).await.unwrap();
     for index in [Index::OnSsd, Index::WithData] {
         let error = copy.start(index).await.err().unwrap().to_string();
-        assert!(error.contains("a copy of this folder uses its index"), "{error}");
+        assert!(error.contains("a copy of this directory uses its index"), "{error}");
     }
     store.close().await.unwrap();
     machine.assert_whole(Index::OnSsd).await;

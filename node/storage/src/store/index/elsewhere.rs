@@ -50,7 +50,7 @@ pub(in crate::store) fn place(
         let index = data.with_same_key(directories.open(directory, node)?);
         let claim = index.lock().map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => {
-                io::Error::other(format!("a copy of this folder uses its index in {directory}"))
+                io::Error::other(format!("a copy of this directory uses its index in {directory}"))
             }
             _ => error,
         })?;
@@ -67,7 +67,7 @@ pub(in crate::store) fn place(
             |new| open(new).is_ok_and(|(index, _)| index_files(&*index).is_ok_and(|files| !files.is_empty()));
         match open(&old) {
             Ok((index, _claim)) => {
-                tracing::info!(from = old, "moving the index into the data folder");
+                tracing::info!(from = old, "moving the index into the data directory");
                 copy(&*index, &**data)?;
                 data.remove(INDEX_DIR_FILE)?;
                 data.sync_dir("")?;
@@ -84,7 +84,7 @@ pub(in crate::store) fn place(
         // Without an index here, one that is there already is the best that the node has.
         if !index_files(&**data)?.is_empty() {
             sometimes!("an index moves to another device");
-            tracing::info!(to = wanted, "moving the index out of the data folder");
+            tracing::info!(to = wanted, "moving the index out of the data directory");
             copy(&**data, &*index)?;
         }
         checked_file::write(&**data, INDEX_DIR_FILE, wanted)?;
@@ -93,7 +93,7 @@ pub(in crate::store) fn place(
     Ok(Placed { disk: Arc::new(Split { data: data.clone(), index }), claim: Some(claim), was_elsewhere })
 }
 
-const REBUILD: &str = "If the index is lost, delete the file index-dir in the data folder, and the node rebuilds it from the \
+const REBUILD: &str = "If the index is lost, delete the file index-dir in the data directory, and the node rebuilds it from the \
                        other replicas";
 
 /// Replaces the index's files in `to` by those in `from`, durably. After an error `to` has none.
