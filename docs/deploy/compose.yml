@@ -64,9 +64,9 @@ services:
 
 # Each is mounted as a single file, so a running node sees only a change in place (`cp`), not a renamed file (`mv`).
 secrets:
-  secrets.toml: { file: "${SECRETS_DIR:?the folder of holdfast init}/secrets.toml" }
-  cert.pem: { file: "${SECRETS_DIR:?the folder of holdfast init}/cert.pem" }
-  key.pem: { file: "${SECRETS_DIR:?the folder of holdfast init}/key.pem" }
+  secrets.toml: { file: "${SECRETS_DIR:?the directory of holdfast init}/secrets.toml" }
+  cert.pem: { file: "${SECRETS_DIR:?the directory of holdfast init}/cert.pem" }
+  key.pem: { file: "${SECRETS_DIR:?the directory of holdfast init}/key.pem" }
 
 volumes:
   etcd:

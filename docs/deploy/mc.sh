@@ -160,7 +160,7 @@ set_alias() {
     if [[ -z $api ]] && ! request GET "probe-bsign-$RANDOM$RANDOM" location= && [[ $code != @(NoSuchBucket|AccessDenied) ]]; then
         fail "Unable to initialize new alias from the provided credentials. $reason"
     fi
-    save_alias "$name" || fail "Unable to save the alias in \`$alias_folder\`. Set MC_CONFIG_DIR to a folder of this user."
+    save_alias "$name" || fail "Unable to save the alias in \`$alias_folder\`. Set MC_CONFIG_DIR to a directory of this user."
     echo "Added \`$name\` successfully."
 }
 

@@ -25,11 +25,11 @@ pub(crate) const DISK_KEY: &str = "disk.key";
 /// The arguments of `holdfast init`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Init {
-    /// The folder for the files; created if missing. No file is overwritten
+    /// The directory for the files; created if missing. No file is overwritten
     #[arg(default_value = "holdfast")]
     folder: PathBuf,
     /// Names and addresses for the certificate, besides localhost. A new private CA signs it. With three or more, each is also a
-    /// machine of a cluster, and gets a folder
+    /// machine of a cluster, and gets a directory
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = host)]
     host: Vec<String>,
     /// Serve this public name on port 443, with a certificate from Let's Encrypt, whose terms you thereby accept
@@ -41,11 +41,11 @@ pub struct Init {
     /// Serve plain HTTP on loopback, for a reverse proxy on this machine that terminates TLS
     #[arg(long, conflicts_with_all = ["host", "acme_domain"])]
     no_tls: bool,
-    /// Also write the key disk.key, and encrypt the data folders with it
+    /// Also write the key disk.key, and encrypt the data directories with it
     #[arg(long)]
     encrypt: bool,
-    /// The folders of each machine's disks, separated by commas [default: one folder beside the settings]
-    #[arg(long, value_name = "FOLDERS", value_delimiter = ',', value_parser = data_dir)]
+    /// The directories of each machine's disks, separated by commas [default: one directory beside the settings]
+    #[arg(long, value_name = "DIRECTORIES", value_delimiter = ',', value_parser = data_dir)]
     data_dirs: Vec<String>,
     /// Erasure-code objects over 1 MiB: 4+2, 3+2, 2+1 or off [default: off]
     #[arg(long, value_name = "CODE")]
@@ -53,8 +53,8 @@ pub struct Init {
     /// Allow coding 2+1, with which the loss of a second disk destroys data
     #[arg(long)]
     accept_one_disk: bool,
-    /// Take the secrets, the admin key and any disk.key from this folder of `holdfast init`, to grow its node into a cluster
-    #[arg(long, value_name = "FOLDER", conflicts_with = "encrypt")]
+    /// Take the secrets, the admin key and any disk.key from this directory of `holdfast init`, to grow its node into a cluster
+    #[arg(long, value_name = "DIRECTORY", conflicts_with = "encrypt")]
     secrets_from: Option<PathBuf>,
 }
 
@@ -187,7 +187,7 @@ pub(crate) fn write_new(folder: &Path, files: &[(&str, u32, String)]) -> Result<
     if let Some(path) =
         files.iter().map(|(name, ..)| folder.join(name)).find(|path| path.symlink_metadata().is_ok())
     {
-        return Err(format!("{} exists, so nothing was written: choose another folder", path.display()));
+        return Err(format!("{} exists, so nothing was written: choose another directory", path.display()));
     }
     let write = || {
         create_dir_durably(folder)?;

@@ -21,14 +21,14 @@ pub(crate) struct Invite {
     /// The name or address at which the others reach it
     #[arg(value_parser = host)]
     host: String,
-    /// The folder of `holdfast init` [default: the one of ., cluster and holdfast that is such a folder]
+    /// The directory of `holdfast init` [default: the one of ., cluster and holdfast that is such a directory]
     #[arg(long)]
     folder: Option<PathBuf>,
-    /// Bring the machine's existing folder up to date: new certificates, and the current secrets and members of etcd
+    /// Bring the machine's existing directory up to date: new certificates, and the current secrets and members of etcd
     #[arg(long)]
     renew: bool,
-    /// The folders of its disks, separated by commas [default: those given to `holdfast init`]
-    #[arg(long, value_name = "FOLDERS", value_delimiter = ',', value_parser = data_dir, conflicts_with = "renew")]
+    /// The directories of its disks, separated by commas [default: those given to `holdfast init`]
+    #[arg(long, value_name = "DIRECTORIES", value_delimiter = ',', value_parser = data_dir, conflicts_with = "renew")]
     data_dirs: Vec<String>,
 }
 
@@ -58,7 +58,7 @@ impl Invite {
                     "{shown} exists: add --renew, and start the machine from a new copy of it"
                 ));
             }
-            (true, false) => return Err(format!("there is no folder {shown}: leave out --renew")),
+            (true, false) => return Err(format!("there is no directory {shown}: leave out --renew")),
             (false, false) => {
                 let data_dirs =
                     if self.data_dirs.is_empty() { &usual_data_dirs(&folder)? } else { &self.data_dirs };
@@ -98,7 +98,7 @@ impl Cluster {
             .find(|path| path.exists())
         {
             Some(path) => {
-                Err(format!("{} exists, so nothing was written: choose another folder", path.display()))
+                Err(format!("{} exists, so nothing was written: choose another directory", path.display()))
             }
             None => Ok(Some(Self { folder: ClusterFolder { path: folder.to_owned() }, authority, hosts })),
         }
@@ -119,7 +119,7 @@ impl Cluster {
             "Wrote {}. Back it up, and keep it private: it has the secrets and the CA's key.\n",
             self.folder.path.display()
         );
-        println!("Copy each machine's folder to it, and run there:");
+        println!("Copy each machine's directory to it, and run there:");
         for host in hosts {
             println!("  {program} serve --config {host}/node.toml");
         }
@@ -149,7 +149,7 @@ fn write_machine(
         settings += &format!("\nencryption-key-file = \"{DISK_KEY}\"\n");
     } else if let Some(setting) = encryption_setting(folder)? {
         eprintln!(
-            "warning: this folder has no {DISK_KEY}, but its machines encrypt. {host} starts only once it has a key for: {setting}"
+            "warning: this directory has no {DISK_KEY}, but its machines encrypt. {host} starts only once it has a key for: {setting}"
         );
         settings += &format!("\n{setting}\n");
     }
@@ -180,7 +180,7 @@ fn usual_data_dirs(folder: &ClusterFolder) -> Result<Vec<String>, String> {
     let Some(text) = folder.read_if_present(&name)? else { return Ok(Vec::new()) };
     if text.trim().is_empty() {
         return Err(format!(
-            "{name} is empty: give --data-dirs, or list the disks' folders there, one a line"
+            "{name} is empty: give --data-dirs, or list the disks' directories there, one a line"
         ));
     }
     let lines = text.lines().filter(|line| !line.trim().is_empty());
@@ -222,7 +222,7 @@ fn settings(host: &str, members: &[String], data_dirs: &[String]) -> String {
         folders => format!("data-dirs = {}", toml::Value::from(folders.to_vec())),
     };
     format!(
-        r#"# `holdfast serve --help` lists all settings. This line makes paths relative to this folder.
+        r#"# `holdfast serve --help` lists all settings. This line makes paths relative to this directory.
 machine-folder = true
 
 {data}

@@ -33,7 +33,7 @@ enum Command {
     /// Add and remove the disks of a running process on this machine
     #[command(subcommand)]
     Disk(node_machine::DiskCommand),
-    /// Encrypt a stopped node's data folder
+    /// Encrypt a stopped node's data directory
     #[command(subcommand)]
     Folder(node_machine::FolderCommand),
     /// List what needs an operator, each with its remedy

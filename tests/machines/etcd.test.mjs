@@ -22,7 +22,7 @@ test("no write is lost through kills, a partition, a replacement and a fourth ma
     assert.match(await cluster.run(withPair("etcd-")), /etcdserver/);
     for (const command of [withPair(""), `${curl} https://a.example:${port}/version`]) await cluster.assertRefused(command, /^curl: /);
   }
-  await cluster.assertRefused("exec nsenter --net=/run/netns/d holdfast serve --config cluster/a.example/node.toml", /needs its own folder/);
+  await cluster.assertRefused("exec nsenter --net=/run/netns/d holdfast serve --config cluster/a.example/node.toml", /needs its own directory/);
 
   const killed = cluster.etcdPid("a");
   process.kill(killed, "SIGKILL");

@@ -77,7 +77,7 @@ test("a retired machine gets no keys through an outdated folder, and keeps none 
   await cluster.run("cp -r cluster first; holdfast cluster invite d.example");
   await cluster.install("d");
   await cluster.run("holdfast cluster wait --nodes 4 --timeout 2m");
-  await cluster.assertRefused(rotate("certificates --folder first"), /nothing was changed: d\.example has no folder here/);
+  await cluster.assertRefused(rotate("certificates --folder first"), /nothing was changed: d\.example has no directory here/);
   await cluster.run(`cp -r cluster second; ${rotate("secrets --step")}; cp -r cluster outdated`);
   await cluster.assertRefused(rotate("certificates --folder second --timeout 5s"), /nothing was changed.*a data key that second\/a\.example\/secrets\.toml lacks/);
   await cluster.run("holdfast cluster drain d.example");
@@ -101,7 +101,7 @@ test("a retired machine gets no keys through an outdated folder, and keeps none 
 
 test("no rotation runs from a folder that lacks the current disk key or CA", async (t) => {
   const cluster = await new Cluster(t).start("", "--encrypt");
-  for (const [what, lacking] of [["disk-key", /outdated\/a\.example\/disk\.key lacks/], ["certificates --new-ca", /a CA that this folder lacks/]]) {
+  for (const [what, lacking] of [["disk-key", /outdated\/a\.example\/disk\.key lacks/], ["certificates --new-ca", /a CA that this directory lacks/]]) {
     await cluster.run(`rm -rf outdated; cp -r cluster outdated; holdfast cluster rotate ${what} --yes ${DELIVER}`);
     await cluster.assertRefused(`holdfast cluster rotate secrets --yes --folder outdated --timeout 5s ${DELIVER}`, lacking);
     await cluster.run("cmp cluster/secrets.toml outdated/secrets.toml; cmp cluster/secrets.toml a/a.example/secrets.toml");

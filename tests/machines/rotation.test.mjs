@@ -40,7 +40,7 @@ test("everything is rotated without a failed request, and the old folder opens n
   await cluster.run("holdfast cluster ok-to-stop c.example --timeout 2m");
   await cluster.kill("c");
   const serveOnC = "exec nsenter --net=/run/netns/c holdfast serve --config c/c.example/node.toml";
-  await cluster.assertRefused(`${serveOnC} --encryption-key-file old/disk.key`, /the data folder .*key/);
+  await cluster.assertRefused(`${serveOnC} --encryption-key-file old/disk.key`, /the data directory .*key/);
   await cluster.assertRefused(`${serveOnC} --secrets-file old/secrets.toml`, /data.key/);
 
   // A replacement with retired secrets, which etcd still admits.

@@ -27,7 +27,7 @@ pub(crate) async fn check(settings: &Settings) -> Result<(), String> {
     };
     let Ok(Ok(Some(folder))) = timeout(LOOK_MAX, spawn_blocking(find)).await else { return Ok(()) };
     Err(format!(
-        "{} holds this machine's data, but the settings name only empty folders. To keep it, list it first in data-dirs, or \
+        "{} holds this machine's data, but the settings name only empty directories. To keep it, list it first in data-dirs, or \
          move its contents to the first disk. To start empty, rename it",
         folder.display()
     ))
@@ -37,7 +37,7 @@ pub(crate) async fn check(settings: &Settings) -> Result<(), String> {
 pub(crate) fn record(settings: &Settings, state_dir: &Path) {
     let text = String::from_iter(folders(settings).iter().map(|folder| format!("{}\n", folder.display())));
     if let Err(error) = crate::replace_file(&state_dir.join(FILE), &text) {
-        tracing::warn!(%error, "cannot record the data folders in state-dir");
+        tracing::warn!(%error, "cannot record the data directories in state-dir");
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) fn open(state_dir: &Path, host: &Host) -> Result<Arc<dyn Disk>, Box<d
     let folder = state_dir.join("encrypted");
     let raw = Arc::new(RealDisk::new(folder.clone())?);
     let explain = |why: UnlockError| {
-        format!("{} {why}. Without that folder, ACME orders new certificates", folder.display())
+        format!("{} {why}. Without that directory, ACME orders new certificates", folder.display())
     };
     let disk = node_encryption::unlock(raw.clone(), Some(&keys), &RealAmbient).map_err(explain)?;
     let plain = state_dir.join("acme");

@@ -56,7 +56,7 @@ impl<'a> Disks<'a> {
             let all = folders.iter().map(|it| &**it).chain([state_dir]);
             if all.filter(|other| absolute(other).starts_with(absolute(folder))).count() > 1 {
                 return Err(format!(
-                    "{} is given twice, or holds state-dir or another of data-dirs: give separate folders",
+                    "{} is given twice, or holds state-dir or another of data-dirs: give separate directories",
                     folder.display()
                 ));
             }
@@ -168,7 +168,7 @@ fn of_disk(shared: &Settings, at: u16, folder: &Path) -> Result<Settings, String
             Some(format!("{host}:{}", port.parse::<u16>().ok().filter(|it| *it > 0)?.checked_add(at)?))
         });
         next.ok_or_else(|| {
-            format!("data-dirs needs a fixed peer port for each folder, from {address} upwards")
+            format!("data-dirs needs a fixed peer port for each directory, from {address} upwards")
         })
     };
     let host =

@@ -32,19 +32,19 @@ type Result<T, E = Box<dyn Error>> = std::result::Result<T, E>;
 /// The commands on encrypted folders.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub enum FolderCommand {
-    /// Copy a stopped node's data folder into a new, encrypted one, and disable the old one. After an interruption, run it again
+    /// Copy a stopped node's data directory into a new, encrypted one, and disable the old one. After an interruption, run it again
     Encrypt {
-        /// The data folder. If it is encrypted already, the copy gets a new folder key
+        /// The data directory. If it is encrypted already, the copy gets a new directory key
         old: PathBuf,
-        /// An empty or missing folder
+        /// An empty or missing directory
         new: PathBuf,
         /// The keys.
         #[command(flatten)]
         keys: Keys,
     },
-    /// Print a secret that a node has generated in its encrypted folder
+    /// Print a secret that a node has generated in its encrypted directory
     Read {
-        /// The data folder
+        /// The data directory
         folder: PathBuf,
         /// Which
         #[arg(value_parser = ["root-password", "cluster-secret"])]
@@ -103,7 +103,7 @@ fn print(folder: &Path, name: &str, keys: &OperatorKeys) -> Result<()> {
 fn opened(folder: &Path, keys: &OperatorKeys) -> Result<Arc<dyn Disk>> {
     let keys = KEY_FILES.iter().any(|name| folder.join(name).exists()).then_some(keys);
     Ok(node_encryption::open(Arc::new(RealDisk::new(folder.to_owned())?), keys)
-        .map_err(|why| format!("the folder {why}"))?)
+        .map_err(|why| format!("the directory {why}"))?)
 }
 
 fn encrypt(old: &Path, new: &Path, keys: &OperatorKeys) -> Result<()> {
@@ -115,7 +115,7 @@ fn encrypt(old: &Path, new: &Path, keys: &OperatorKeys) -> Result<()> {
     }
     let token = match token_in(old, RETIRED) {
         None if !old.join(IDENTITY_FILE).exists() => {
-            return Err("the old folder is not a node's: it has no file identity".into());
+            return Err("the old directory is not a node's: it has no file identity".into());
         }
         None => convert(old, new, keys)?,
         Some(token)
@@ -124,7 +124,7 @@ fn encrypt(old: &Path, new: &Path, keys: &OperatorKeys) -> Result<()> {
         {
             token
         }
-        Some(_) => return Err("the old folder was converted before, into another folder".into()),
+        Some(_) => return Err("the old directory was converted before, into another directory".into()),
     };
     File::open(old)?.sync_all()?;
     let mark = new.join([CONVERTING, &token].concat());
@@ -158,15 +158,15 @@ fn convert(old: &Path, new: &Path, keys: &OperatorKeys) -> Result<String> {
     }
     let raw = Arc::new(RealDisk::new(new.to_owned())?);
     let lock = File::open(new)?;
-    lock.try_lock().map_err(|_| "another conversion is writing to the new folder")?;
+    lock.try_lock().map_err(|_| "another conversion is writing to the new directory")?;
     let token = clear(
         new,
         from.open(IDENTITY_FILE, false).and_then(|file| file.read(0, file.len()? as usize))?.as_slice(),
     )?;
-    let to = unlock_draft(raw, Some(keys), &RealAmbient).map_err(|why| format!("the new folder {why}"))?;
+    let to = unlock_draft(raw, Some(keys), &RealAmbient).map_err(|why| format!("the new directory {why}"))?;
     // First, since it checks the old folder. The mark and the format keep every version from starting on the copy.
     copy_identity(&*from, &*to)?;
-    copy_all([old, new], [&*from, &*to]).map_err(|why| format!("{why}. The old folder is unchanged"))?;
+    copy_all([old, new], [&*from, &*to]).map_err(|why| format!("{why}. The old directory is unchanged"))?;
     fs::rename(old.join(IDENTITY_FILE), old.join([RETIRED, &token].concat()))?;
     Ok(token)
 }
@@ -186,7 +186,7 @@ fn clear(new: &Path, identity: &[u8]) -> Result<String> {
             entry
                 if NOT_COPIED.iter().chain(&[MARKER_FILE, &mark]).any(|name| entry.file_name() == **name) => {
             }
-            _ if earlier.is_none() => return Err("the new folder is not empty".into()),
+            _ if earlier.is_none() => return Err("the new directory is not empty".into()),
             entry if entry.file_type()?.is_dir() => fs::remove_dir_all(entry.path())?,
             entry => fs::remove_file(entry.path())?,
         }

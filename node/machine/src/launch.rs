@@ -82,7 +82,7 @@ fn lock(state_dir: &Path) -> Result<File, String> {
         .and_then(|()| File::create(state_dir.join("state.lock")))
         .map_err(|error| format!("state-dir {shown} cannot be used: {error}"))?;
     file.try_lock()
-        .map_err(|_| format!("another process uses state-dir {shown}: stop it, or give another folder"))?;
+        .map_err(|_| format!("another process uses state-dir {shown}: stop it, or give another directory"))?;
     Ok(file)
 }
 

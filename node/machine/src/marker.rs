@@ -14,17 +14,17 @@ pub(crate) const MARKER_FILE: &str = "holdfast-disk";
 /// The commands on the folders in `data-dirs`.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub enum DiskCommand {
-    /// Mark a mounted disk for use. A running process with this folder in its data-dirs starts its node within seconds
+    /// Mark a mounted disk for use. A running process with this directory in its data-dirs starts its node within seconds
     Add {
-        /// The folder, as in data-dirs or index-dir
+        /// The directory, as in data-dirs or index-dir
         folder: PathBuf,
-        /// Accept an empty folder that seems to have no disk mounted
+        /// Accept an empty directory that seems to have no disk mounted
         #[arg(long, env = "HOLDFAST_ALLOW_SHARED_DEVICE", value_parser = clap::builder::BoolishValueParser::new())]
         allow_shared_device: bool,
     },
     /// Stop the node of a disk, so that it can be unmounted. Its data stays, and `disk add` starts it again
     Remove {
-        /// The folder, as in data-dirs
+        /// The directory, as in data-dirs
         folder: PathBuf,
     },
 }

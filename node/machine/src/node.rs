@@ -48,7 +48,7 @@ pub(crate) async fn run(
     stop: CancellationToken,
 ) -> Result<(), String> {
     let folder = settings.data_dir.display();
-    let unusable = |error| format!("the data folder {folder} cannot be created: {error}");
+    let unusable = |error| format!("the data directory {folder} cannot be created: {error}");
     let mut env = Env { net, ..real::env(settings.data_dir.clone()).map_err(unusable)? };
     if !settings.machine.disks.is_empty() {
         env.disk =
@@ -69,7 +69,7 @@ pub(crate) async fn run(
     let raw = env.disk.clone();
     let keys = host.disk_keys.borrow().clone();
     env.disk = node_encryption::unlock(env.disk, keys.as_ref(), &*env.ambient)
-        .map_err(|why| format!("the data folder {folder} {why}"))?;
+        .map_err(|why| format!("the data directory {folder} {why}"))?;
     check_standalone(settings, &*env.disk)?;
     let mut settings = settings.clone();
     if real::is_rotating(&settings.data_dir) {
@@ -102,7 +102,7 @@ pub(crate) async fn check_keys(settings: &Settings) -> Result<(), String> {
             keys.as_ref(),
         ) {
             Err(node_encryption::UnlockError::Refused(why)) => {
-                Some(Err(format!("the data folder {} {why}", folder.display())))
+                Some(Err(format!("the data directory {} {why}", folder.display())))
             }
             Ok(disk) if disk.is_encrypted() => Some(Ok(())),
             _ => None,
@@ -124,13 +124,13 @@ fn check_standalone(settings: &Settings, disk: &dyn Disk) -> Result<(), String> 
     match node_server::stored_layout(disk).map(|layout| layout.held().len()) {
         _ if has_siblings && disk.open(ONE_MACHINE_FILE, false).is_ok() => Ok(()),
         Some(nodes @ 2..) => Err(format!(
-            "the data folder belongs to a cluster of {nodes} nodes, and this node is started standalone: give the \
+            "the data directory belongs to a cluster of {nodes} nodes, and this node is started standalone: give the \
              cluster's --etcd or --registry-dir, or all of the machine's --data-dirs"
         )),
         _ if has_siblings => disk
             .open(ONE_MACHINE_FILE, true)
             .and_then(|_| disk.sync_dir(""))
-            .map_err(|error| format!("the data folder cannot be written: {error}")),
+            .map_err(|error| format!("the data directory cannot be written: {error}")),
         _ => Ok(()),
     }
 }
@@ -192,7 +192,7 @@ fn registry_store(settings: &Settings, env: &Env, host: &Host) -> Result<Arc<dyn
         }
     };
     let store = EmbeddedStore::open(&folder, env.ambient.clone())
-        .map_err(|error| format!("the registry's folder {} cannot be used: {error}", folder.display()))?;
+        .map_err(|error| format!("the registry's directory {} cannot be used: {error}", folder.display()))?;
     Ok(Arc::new(store))
 }
 

@@ -67,7 +67,7 @@ async fn check_own(address: &str, listen: &str) -> Result<(), Obstacle> {
     let mut listener = RealNet.listen(listen.to_owned()).await.map_err(|error| {
         obstacle(
             &error,
-            format!("cannot listen on {listen}: {error}. Is this folder's node running already?"),
+            format!("cannot listen on {listen}: {error}. Is this directory's node running already?"),
         )
     })?;
     let mut token = [0xff; 16];
@@ -95,8 +95,8 @@ async fn check_own(address: &str, listen: &str) -> Result<(), Obstacle> {
         timeout(REACHED_WITHIN, try_join(arrival, call)).await.unwrap_or_else(|late| Err(late.into()));
     reached.map(drop).map_err(|error| {
         let cause = format!(
-            "this folder is for {address}, which does not lead to this machine ({error}). Each machine needs its own \
-             folder: `holdfast cluster invite HOST` writes one. If the name is this machine's, add it to /etc/hosts"
+            "this directory is for {address}, which does not lead to this machine ({error}). Each machine needs its own \
+             directory: `holdfast cluster invite HOST` writes one. If the name is this machine's, add it to /etc/hosts"
         );
         obstacle(&error, cause)
     })
@@ -119,7 +119,7 @@ fn check_dates(files: &CertificateFiles) -> Result<(), Obstacle> {
             return Obstacle::Passing(why);
         }
         Obstacle::Lasting(format!(
-            "{why}: replace it. For a machine's folder, run `holdfast cluster invite HOST --renew`"
+            "{why}: replace it. For a machine's directory, run `holdfast cluster invite HOST --renew`"
         ))
     })
 }

@@ -45,7 +45,7 @@ pub(crate) async fn follow(raw: Arc<dyn Disk>, folder: &Path, host: &Host) -> In
         });
         host.report(
             &entries.folder,
-            fault.map(|why| next_start(format!("the folder {} {why}", entries.folder))),
+            fault.map(|why| next_start(format!("the directory {} {why}", entries.folder))),
         );
         drop(timeout(pause, changes.changed()).await);
     }

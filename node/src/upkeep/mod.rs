@@ -15,7 +15,7 @@ pub(crate) use doctor::Doctor;
 // These join `holdfast cluster`, whose own enum is released.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum Upkeep {
-    /// Write the folder of a further machine. Needs the folder of `holdfast init`, and no running cluster
+    /// Write the directory of a further machine. Needs the directory of `holdfast init`, and no running cluster
     Invite(Invite),
     /// Wait until every partition and etcd would keep a quorum without these machines or disks
     ///
@@ -31,7 +31,7 @@ pub(crate) enum Upkeep {
     Retire(retire::Retire),
     /// Replace the secrets, the disk key or the certificates on all machines, without a restart
     ///
-    /// It advances the folder of `holdfast init` by one phase, has the files delivered, and waits until every node
+    /// It advances the directory of `holdfast init` by one phase, has the files delivered, and waits until every node
     /// reports that phase. Running it again resumes it. Exit code 4 means that it waits for your confirmation.
     Rotate(rotate::Rotate),
 }

@@ -27,7 +27,7 @@ pub(crate) struct Retire {
     /// The machine that takes its seat in etcd [default: the first that can]
     #[arg(long, value_name = "MACHINE", value_parser = host)]
     seat_to: Option<String>,
-    /// The folder of `holdfast init`, which is updated [default: the one of ., cluster and holdfast that is such a folder]
+    /// The directory of `holdfast init`, which is updated [default: the one of ., cluster and holdfast that is such a directory]
     #[arg(long)]
     folder: Option<PathBuf>,
     /// Allow more replicas to share a zone than before
@@ -85,7 +85,7 @@ impl Retire {
                 folder.set_members(&seats(&status))?;
             }
             None => eprintln!(
-                "warning: no folder of `holdfast init` with this machine was found: if you have one, repeat this with --folder"
+                "warning: no directory of `holdfast init` with this machine was found: if you have one, repeat this with --folder"
             ),
         }
         report(&format!(

@@ -13,7 +13,7 @@ use super::check_level;
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct OkToStop {
-    /// Machines, disks as MACHINE:FOLDER, zones, or prefixes of node ids
+    /// Machines, disks as MACHINE:DIRECTORY, zones, or prefixes of node ids
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
     /// How long to wait for a yes, such as 1h

@@ -18,7 +18,7 @@ use crate::authority::{Authority, is_private};
 use crate::cluster_folder::{ClusterFolder, PRIVATE};
 
 const CA: &str = "ca.pem";
-const UNKNOWN_CA: &str = "it uses a CA that this folder lacks: is the folder an outdated copy?";
+const UNKNOWN_CA: &str = "it uses a CA that this directory lacks: is the directory an outdated copy?";
 /// The phase in which the new CA signs.
 const SWITCH: usize = 1;
 /// Enough for any delivery by hand, and little of a certificate's 825 days.
@@ -46,7 +46,7 @@ pub(super) fn resume(
 ) -> Result<Progress<NewCertificates>, String> {
     if !folder.path.join(PRIVATE).is_dir() && !folder.machines()?.is_empty() {
         return Err(format!(
-            "this folder lacks {PRIVATE}/, which has the CA's key: put it back. If it is lost, create it empty, and use --new-ca"
+            "this directory lacks {PRIVATE}/, which has the CA's key: put it back. If it is lost, create it empty, and use --new-ca"
         ));
     }
     let had_expired = match Progress::<NewCertificates>::load(folder)? {
@@ -213,7 +213,7 @@ impl Rotation for NewCertificates {
     }
 
     fn losses<'a>(&'a self, phase: usize, _: &'a Client) -> LocalBoxFuture<'a, Result<Vec<String>, Failure>> {
-        let loss = "clients, proxies, mirrors and an etcd of your own that trust only the old CA: give them this folder's ca.pem, which has both";
+        let loss = "clients, proxies, mirrors and an etcd of your own that trust only the old CA: give them this directory's ca.pem, which has both";
         Box::pin(async move { Ok(Vec::from_iter((phase == SWITCH).then(|| loss.to_owned()))) })
     }
 

@@ -48,7 +48,7 @@ impl Rotation for NewDiskKey {
     const NAME: &str = "disk-key";
 
     fn phases(&self) -> &'static [&'static str] {
-        &["the new key wraps every folder's key", "the machines forget the old key"]
+        &["the new key wraps every directory's key", "the machines forget the old key"]
     }
 
     fn misfit(&self, phase: usize, node: &NodeDetails) -> Option<&'static str> {
@@ -61,7 +61,7 @@ impl Rotation for NewDiskKey {
             return Some(IS_AHEAD);
         }
         let has_other = machine.disk_keys.iter().any(|id| !known.contains(id));
-        has_other.then_some("it has a key that this folder's disk.key lacks. Unless the folder is an outdated copy, put its keys first in that machine's file, and remove the others once `holdfast doctor` calls them old")
+        has_other.then_some("it has a key that this directory's disk.key lacks. Unless the directory is an outdated copy, put its keys first in that machine's file, and remove the others once `holdfast doctor` calls them old")
     }
 
     fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String> {
@@ -73,8 +73,8 @@ impl Rotation for NewDiskKey {
         }
         let file = file.display();
         Err(format!(
-            "it has a disk key that {file} lacks. Either the folder is an outdated copy, or that machine has an outdated key: see \
-             `holdfast doctor`. If you keep its key elsewhere, move {file} out of this folder"
+            "it has a disk key that {file} lacks. Either the directory is an outdated copy, or that machine has an outdated key: see \
+             `holdfast doctor`. If you keep its key elsewhere, move {file} out of this directory"
         ))
     }
 
@@ -101,7 +101,7 @@ impl Rotation for NewDiskKey {
     }
 
     fn advice(&self) -> &'static str {
-        "Earlier copies of the data folders need the old key, which is in key_rotation/."
+        "Earlier copies of the data directories need the old key, which is in key_rotation/."
     }
 }
 

@@ -19,7 +19,7 @@ use node_cli::operator::{Failure, Remote, parse_duration};
 use crate::cluster_folder::ClusterFolder;
 use run::Run;
 
-const IS_AHEAD: &str = "it is past this phase, so this folder is an outdated copy: use the current one";
+const IS_AHEAD: &str = "it is past this phase, so this directory is an outdated copy: use the current one";
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Rotate {
@@ -32,8 +32,8 @@ pub(crate) struct Rotate {
     /// With `certificates`: replace the CA too, which withdraws every certificate that it has signed
     #[arg(long)]
     new_ca: bool,
-    /// With `secrets`, at a second site: take the new data key from the unfinished rotation in the first site's folder
-    #[arg(long, value_name = "FOLDER")]
+    /// With `secrets`, at a second site: take the new data key from the unfinished rotation in the first site's directory
+    #[arg(long, value_name = "DIRECTORY")]
     data_key_of: Option<PathBuf>,
     /// Give the new keys to this machine again, although one of its name was retired
     #[arg(long, value_name = "MACHINE", value_parser = crate::init::host)]
@@ -44,7 +44,7 @@ pub(crate) struct Rotate {
     /// Stop after one phase
     #[arg(long)]
     step: bool,
-    /// The folder of `holdfast init`, which also supplies the admin key [default: the one of ., cluster and holdfast that is such a folder]
+    /// The directory of `holdfast init`, which also supplies the admin key [default: the one of ., cluster and holdfast that is such a directory]
     #[arg(long)]
     folder: Option<PathBuf>,
     /// How long to wait for each phase
@@ -58,7 +58,7 @@ pub(crate) struct Rotate {
 enum Kind {
     /// The data key, the peer secret and the root admin keys
     Secrets,
-    /// The key that wraps the encrypted folders' keys
+    /// The key that wraps the encrypted directories' keys
     DiskKey,
     /// Each machine's certificates for clients and for etcd
     Certificates,

@@ -25,12 +25,12 @@ pub(super) fn check_machines(folder: &ClusterFolder, nodes: &[&NodeStatus]) -> R
         // `retire` may have been interrupted between the drain and its record.
         let fault = if own.all(|node| node.leaving == "drained") {
             format!(
-                "{host} is drained, but not retired in this folder. Unless the folder is an outdated copy, run \
+                "{host} is drained, but not retired in this directory. Unless the directory is an outdated copy, run \
                  `holdfast cluster retire {host}` and stop that machine, or `holdfast cluster undrain {host}`"
             )
         } else if !folder.has_machine(host) {
             format!(
-                "{host} has no folder here. Unless this one is an outdated copy, run `holdfast cluster invite {host}`"
+                "{host} has no directory here. Unless this one is an outdated copy, run `holdfast cluster invite {host}`"
             )
         } else {
             continue;
@@ -50,7 +50,7 @@ pub(super) fn check_retirements(
     match missed.find(|(host, _)| folder.has_machine(host) && !folder.is_retired(host)) {
         None => Ok(()),
         Some((host, _)) => Err(format!(
-            "{host} was retired, but this folder has no mark of that. Unless the folder is an outdated copy, run `holdfast cluster \
+            "{host} was retired, but this directory has no mark of that. Unless the directory is an outdated copy, run `holdfast cluster \
              retire {host}` again beside it. If you have taken that machine back on purpose, add --readmit {host}"
         )),
     }
@@ -66,7 +66,7 @@ pub(super) fn readmit(
         recorded.get(host).ok_or_else(|| format!("{host} was never retired: leave out --readmit {host}"))?;
     if !folder.has_machine(host) || folder.is_retired(host) {
         return Err(format!(
-            "--readmit needs the machine's folder: take {host} back with `holdfast cluster invite` first"
+            "--readmit needs the machine's directory: take {host} back with `holdfast cluster invite` first"
         ));
     }
     folder.readmit(id)

@@ -195,7 +195,7 @@ impl<R: Rotation> Run<'_, R> {
         let Some(command) = command else {
             let list = Vec::from_iter(files.iter().map(|file| file.display().to_string())).join(" ");
             let reason = if self.options.deliver.is_some() {
-                " (it has no folder here, so --deliver does not run)"
+                " (it has no directory here, so --deliver does not run)"
             } else {
                 ""
             };
@@ -286,7 +286,7 @@ impl<R: Rotation> Run<'_, R> {
         match self.client()?.wire_status(Some(Check::default())).await {
             Ok((_, status)) => Ok(status),
             Err(error) if *error.code() == Code::Unauthenticated => Err(Failure::from(error).with(
-                "The cluster does not accept this folder's admin key: is the folder an outdated copy?",
+                "The cluster does not accept this directory's admin key: is the directory an outdated copy?",
             )),
             Err(error) => Err(error.into()),
         }

@@ -75,7 +75,7 @@ impl Rotation for NewSecrets {
     fn misfit(&self, phase: usize, node: &NodeDetails) -> Option<&'static str> {
         let mut known = (0..=phase).map(|phase| self.in_phase(phase)).chain([self.old.clone()]);
         let fits = node.secrets.as_ref().is_some_and(|theirs| known.any(|file| ids(&file).id == theirs.id));
-        (!fits).then_some("its secrets are not those of this folder. Unless the folder is an outdated copy, copy its secrets.toml to that machine")
+        (!fits).then_some("its secrets are not those of this directory. Unless the directory is an outdated copy, copy its secrets.toml to that machine")
     }
 
     fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String> {
@@ -86,7 +86,7 @@ impl Rotation for NewSecrets {
             return Ok(());
         }
         Err(format!(
-            "it has a data key that {} lacks. Unless the folder is an outdated copy, update that file",
+            "it has a data key that {} lacks. Unless the directory is an outdated copy, update that file",
             file.display()
         ))
     }
