@@ -22,8 +22,8 @@ test("create refuses bad names, used folders and missing tarballs, and leaves no
     assertFails(await create(name, "--packages=packages"), /cannot name the app/, 2);
   }
   assertFails(await create("holdfast", "--packages=packages"), /one of Holdfast's packages/, 2);
-  assertFails(await create(), /one folder/, 2);
-  assertFails(await create("one", "two"), /one folder/, 2);
+  assertFails(await create(), /one directory/, 2);
+  assertFails(await create("one", "two"), /one directory/, 2);
   assertFails(await create("my-app", "--force"), /--force/, 2);
   assertFails(await create("my-app"), /--packages/);
   assertFails(await create("my-app", "--packages=tools"), /lacks holdfast-\d/);

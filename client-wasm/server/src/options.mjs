@@ -14,17 +14,17 @@ export const USAGE = `Usage: npx holdfast-server [OPTIONS]    Start a local stor
        npx holdfast-server <COMMAND>    Run a command of the holdfast program
 
 Commands for a React app with sign-in:
-  create <FOLDER> [--packages <FOLDER>]  Write a new app; --packages holds the release's tarballs
-  dev [VITE OPTIONS]                     Run the app in this folder, with a local store
+  create <DIR> [--packages <DIR>]        Write a new app; --packages holds the release's tarballs
+  dev [VITE OPTIONS]                     Run the app in this directory, with a local store
   deploy [--dry-run] [--overwrite]       Build it, apply its rules and publish it, as deploy.json says
 
 Options:
       --port <PORT>        Port on ${HOST}; 0 picks a free one [default: 7070]
-      --data-dir <FOLDER>  Data folder [default: .holdfast]
+      --data-dir <DIR>     Data directory [default: .holdfast]
       --rules <FILE>       Enforce and reload a bucket's rules, and give out tokens for any user name
       --bucket <NAME>      The bucket of --rules [default: demo]
       --token-port <PORT>  The token endpoint's port [default: the one after --port]
-      --no-rules           Serve a folder that was used with --rules without authentication`;
+      --no-rules           Serve a directory that was used with --rules without authentication`;
 
 const OPTIONS = /** @type {const} */ ({
   port: { type: "string" },

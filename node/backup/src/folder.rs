@@ -37,7 +37,7 @@ impl Folder {
     pub fn open_to_write(root: &Path, create: bool) -> Result<Self, Error> {
         if root.to_string_lossy().contains("://") {
             return Err(Error::Usage(format!(
-                "{} is a URL: a backup is a local folder, which rclone can copy there",
+                "{} is a URL: a backup is a local directory, which rclone can copy there",
                 root.display()
             )));
         }
@@ -46,7 +46,7 @@ impl Folder {
             && is_empty(root)?
         {
             return Err(Error::Usage(format!(
-                "{0} looks like a remote: a backup is a local folder, which rclone can copy there. For a folder of this name, write ./{0}",
+                "{0} looks like a remote: a backup is a local directory, which rclone can copy there. For a directory of this name, write ./{0}",
                 root.display()
             )));
         }
@@ -148,8 +148,8 @@ fn open_marker(root: &Path) -> Result<File, Error> {
     let Some(marker) = if_there(opened).at(&path)? else {
         return Err(refused(match root.exists() {
             true => format!(
-                "is not a Holdfast backup: it has no {MARKER}. Name the top folder of a complete backup or, for a \
-                 new one, an empty or missing folder"
+                "is not a Holdfast backup: it has no {MARKER}. Name the top directory of a complete backup or, for a \
+                 new one, an empty or missing directory"
             ),
             false => "does not exist".to_owned(),
         }));

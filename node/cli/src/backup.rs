@@ -19,7 +19,7 @@ use super::output::{print_rows, report, time_text};
 #[command(group(ArgGroup::new("offline")), group(ArgGroup::new("of_generation").args(["verify", "prune"])))]
 #[command(group(ArgGroup::new("retention").args(["keep", "keep_within"]).multiple(true)))]
 pub struct Backup {
-    /// The backup folder; created if missing
+    /// The backup directory; created if missing
     folder: PathBuf,
     /// Only this bucket or key prefix [default: everything]
     #[arg(value_name = "BUCKET[/PREFIX]")]

@@ -35,10 +35,10 @@ pub struct Get {
     /// The object; with --recursive, a key prefix
     #[arg(value_name = "BUCKET/KEY")]
     target: String,
-    /// The destination; '-' is standard output; a folder gets a file named after the key
+    /// The destination; '-' is standard output; a directory gets a file named after the key
     #[arg(default_value = "-")]
     file: String,
-    /// All objects below BUCKET/PREFIX, into a folder
+    /// All objects below BUCKET/PREFIX, into a directory
     #[arg(short, long, conflicts_with = "range")]
     recursive: bool,
     /// Resume a download that was started with --resume
@@ -199,7 +199,7 @@ impl Get {
         let scope: Scope = self.target.parse()?;
         if self.file == "-" {
             return Err(Failure::usage(
-                "give a folder: multiple objects cannot be written to standard output".to_owned(),
+                "give a directory: multiple objects cannot be written to standard output".to_owned(),
             ));
         }
         let options = ListOptions { prefix: scope.prefix.clone(), ..ListOptions::default() };
@@ -336,7 +336,7 @@ fn finish_part(file: &fs::File, path: &Path, info: &ObjectInfo) -> io::Result<()
 fn path_in(path: &Path, target: &Target) -> Result<PathBuf, Failure> {
     if path.as_os_str().as_encoded_bytes().ends_with(b"/") {
         create_dir_durably(path)
-            .map_err(|error| Failure::file("create the folder", &path.display().to_string(), &error))?;
+            .map_err(|error| Failure::file("create the directory", &path.display().to_string(), &error))?;
     }
     if !path.is_dir() {
         return Ok(path.to_owned());

@@ -51,7 +51,7 @@ pub struct Apply {
 pub struct Drain {
     #[command(flatten)]
     connection: Connection,
-    /// Machines, disks as MACHINE:FOLDER, zones, or prefixes of node ids
+    /// Machines, disks as MACHINE:DIRECTORY, zones, or prefixes of node ids
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
     /// Only show what would move
@@ -73,7 +73,7 @@ pub struct Drain {
 pub struct Lost {
     #[command(flatten)]
     connection: Connection,
-    /// Machines, disks as MACHINE:FOLDER, zones, or prefixes of node ids
+    /// Machines, disks as MACHINE:DIRECTORY, zones, or prefixes of node ids
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
     /// Accept the data loss; without this flag, only show what would be lost

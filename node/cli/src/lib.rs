@@ -100,7 +100,7 @@ const TEXT_FILE_BYTES_MAX: u64 = 1 << 20;
 /// What a client can do with a cluster.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClientCommand {
-    /// Upload a file or a folder
+    /// Upload a file or a directory
     ///
     /// Prints the object's version and BLAKE3 hash, which matches the output of `b3sum`.
     #[command(after_help = EXIT_CODES)]
@@ -171,13 +171,13 @@ pub enum ClientCommand {
     /// Show what a bucket's expiry rules would delete, or apply them now
     #[command(after_help = EXIT_CODES)]
     Expire(expire::Expire),
-    /// Add a generation to a backup folder; or list, verify or prune its generations
+    /// Add a generation to a backup directory; or list, verify or prune its generations
     ///
-    /// A generation holds the objects and the access settings. Only bodies that the folder lacks are transferred, so
+    /// A generation holds the objects and the access settings. Only bodies that the directory lacks are transferred, so
     /// running it again resumes an interrupted backup.
     #[command(after_help = EXIT_CODES)]
     Backup(backup::Backup),
-    /// Restore objects and access settings from a backup folder
+    /// Restore objects and access settings from a backup directory
     ///
     /// It deletes nothing, and replaces nothing newer without --overwrite. Running it again resumes it.
     #[command(after_help = EXIT_CODES)]
@@ -219,7 +219,7 @@ pub enum ClientCommand {
     /// Send a signed request to your app whenever an object changes
     #[command(subcommand)]
     Hook(hook::HookCommand),
-    /// Publish a folder as a website, and list, roll back or drop its releases
+    /// Publish a directory as a website, and list, roll back or drop its releases
     #[command(subcommand)]
     Site(site::SiteCommand),
 }

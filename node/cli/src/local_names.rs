@@ -30,7 +30,7 @@ pub(super) fn local<'a>(
     let next = all.get(all.partition_point(|other| other.key < folder));
     if let Some(inside) = next.filter(|other| other.key.starts_with(&folder)) {
         return Err(Failure::failed(format!(
-            "{target} clashes with {}, which needs a folder of that name: get it separately, under \
+            "{target} clashes with {}, which needs a directory of that name: get it separately, under \
              another name",
             scope.target(&inside.key)?
         )));

@@ -33,10 +33,10 @@ pub struct Put {
     /// The file to upload; '-' is standard input
     #[arg(default_value = "-")]
     file: String,
-    /// All files below this folder: each becomes an object under BUCKET/PREFIX
-    #[arg(short, long, value_name = "FOLDER", conflicts_with_all = ["file", "op_id", "if_version"])]
+    /// All files below this directory: each becomes an object under BUCKET/PREFIX
+    #[arg(short, long, value_name = "DIRECTORY", conflicts_with_all = ["file", "op_id", "if_version"])]
     recursive: Option<PathBuf>,
-    /// Skip a folder's files that are already stored. Partial uploads resume with or without this flag
+    /// Skip a directory's files that are already stored. Partial uploads resume with or without this flag
     #[arg(long)]
     resume: bool,
     /// Media type; guessed from the name of the file, or else of the key
@@ -105,7 +105,10 @@ impl Put {
             Unchanged::new(File::open(path).await.map_err(failed)?.into_std().await).map_err(failed)?;
         let meta = file.opened.clone();
         if meta.is_dir() {
-            return Err(Failure::usage(format!("{} is a folder: give it with --recursive", path.display())));
+            return Err(Failure::usage(format!(
+                "{} is a directory: give it with --recursive",
+                path.display()
+            )));
         }
         if meta.len() > OBJECT_BYTES_MAX {
             return Err(Failure::usage(format!(
@@ -207,13 +210,13 @@ fn files_below(
     let there = std::fs::metadata(folder);
     if !there.map_err(|error| Failure::file("read", &folder.display().to_string(), &error))?.is_dir() {
         return Err(Failure::usage(format!(
-            "{} is not a folder: give it without --recursive",
+            "{} is not a directory: give it without --recursive",
             folder.display()
         )));
     }
     let mut files = Vec::new();
     for entry in WalkDir::new(folder).sort_by_file_name() {
-        let entry = entry.map_err(|error| Failure::failed(format!("cannot read the folder: {error}")));
+        let entry = entry.map_err(|error| Failure::failed(format!("cannot read the directory: {error}")));
         match entry.and_then(|entry| file_at(entry, folder, scope)) {
             Ok(file) => files.extend(file),
             Err(failure) => left_out.push(failure),
@@ -228,7 +231,7 @@ fn file_at(entry: DirEntry, folder: &Path, scope: &Scope) -> Result<Option<(Path
     let meta = std::fs::metadata(entry.path()).map_err(|error| Failure::file("read", &shown, &error))?;
     if entry.path_is_symlink() && meta.is_dir() && entry.depth() > 0 {
         return Err(Failure::usage(format!(
-            "{shown} is a link to another folder, which is not followed: put that folder separately"
+            "{shown} is a link to another directory, which is not followed: put that directory separately"
         )));
     }
     if !meta.is_file() || is_part(entry.file_name()) {

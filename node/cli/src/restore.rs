@@ -15,7 +15,7 @@ use super::output::report;
 /// What `restore` takes.
 #[derive(Args, Clone, Debug)]
 pub struct Restore {
-    /// The backup folder
+    /// The backup directory
     folder: PathBuf,
     /// Only this bucket or key prefix [default: all of the generation]
     #[arg(value_name = "BUCKET[/PREFIX]")]

@@ -119,7 +119,7 @@ impl MinioExport {
     pub fn parse(files: BTreeMap<String, Vec<u8>>) -> Result<Self, Error> {
         if !files.keys().any(|path| path.starts_with("iam-assets/")) {
             return Err(invalid(
-                "the archive has no folder iam-assets: make it with `mc admin cluster iam export`",
+                "the archive has no directory iam-assets: make it with `mc admin cluster iam export`",
             ));
         }
         let mut export = Self::default();

@@ -113,7 +113,7 @@ test("mc admin cluster iam import", async (t) => {
       ["no archive", /cannot be read/],
       [good.subarray(0, good.length >> 1), /cannot be read/],
       [Buffer.from(good).fill(0, 80, 120), /cannot be read/],
-      [await zip(store, intruder, "other"), /no folder iam-assets/],
+      [await zip(store, intruder, "other"), /no directory iam-assets/],
       [await zip(store, { ...intruder, "svcaccts.json": '{"a": eve-password}' }), /svcaccts.json.* is invalid in line 1/],
       [await zip(store, { ...intruder, "groups.json": "[]" }), /groups.json.* is invalid/],
       [await zip(store, { ...intruder, "groups.json": `{}${" ".repeat(9 << 20)}` }), /over 8 MiB/],

@@ -36,7 +36,7 @@ export function WebsitesView() {
 function NoWebsites() {
   return (
     <Empty icon={Globe} title="No websites yet">
-      <p>Publish the folder “dist” as the bucket “www”:</p>
+      <p>Publish the directory “dist” as the bucket “www”:</p>
       <code className="command">holdfast site deploy dist www</code>
       <p>
         To remove one of its releases later, use <code>holdfast site drop BUCKET RELEASE</code>.

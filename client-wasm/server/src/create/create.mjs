@@ -18,7 +18,7 @@ const TAKEN_NAME = /^holdfast(-server.*)?$/;
 export function create(args) {
   const { values, positionals } = parseCommand({ args, options: { packages: { type: "string" } }, allowPositionals: true });
   const [path] = positionals;
-  if (!path || positionals.length > 1) throw new UsageError("create takes one folder, such as my-app");
+  if (!path || positionals.length > 1) throw new UsageError("create takes one directory, such as my-app");
   const folder = resolve(path);
   const name = basename(folder);
   checkName(name);
@@ -51,8 +51,8 @@ function checkName(name) {
 /** @param {string} folder */
 function checkIsEmpty(folder) {
   if (!existsSync(folder)) return;
-  if (!statSync(folder).isDirectory()) throw new Error(`${folder} exists, and is not a folder`);
-  if (readdirSync(folder).length > 0) throw new Error(`${folder} is not empty; choose a new folder`);
+  if (!statSync(folder).isDirectory()) throw new Error(`${folder} exists, and is not a directory`);
+  if (readdirSync(folder).length > 0) throw new Error(`${folder} is not empty; choose a new directory`);
 }
 
 /** @param {{ folder: string, name: string, tarballs: Map<string, string> }} app */

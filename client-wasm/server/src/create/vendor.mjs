@@ -25,7 +25,7 @@ const tarballName = (name) => `${name}-${VERSION}.tgz`;
  */
 export function findTarballs(packages) {
   const folder = packages === undefined ? installSource() : resolve(packages);
-  const advice = "Name the folder with the release's tarballs in --packages";
+  const advice = "Name the directory with the release's tarballs in --packages";
   if (folder === undefined) throw new Error(`cannot tell where ${LAUNCHER} was installed from. ${advice}.`);
 
   const required = [CLIENT, LAUNCHER, platformPackage()];

@@ -63,7 +63,7 @@ function readFields() {
     fields = JSON.parse(readFileSync(SETTINGS_FILE, "utf8"));
   } catch (cause) {
     const { code, message } = /** @type {NodeJS.ErrnoException} */ (cause);
-    const problem = code === "ENOENT" ? "is not in this folder; run this in an app that `create` has written" : `cannot be read: ${message}`;
+    const problem = code === "ENOENT" ? "is not in this directory; run this in an app that `create` has written" : `cannot be read: ${message}`;
     throw new Error(`${SETTINGS_FILE} ${problem}`, { cause });
   }
   const isObject = typeof fields === "object" && fields !== null && !Array.isArray(fields);

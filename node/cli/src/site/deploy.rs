@@ -276,7 +276,7 @@ impl Deploy {
             .find(|page| !files.contains_key(*page));
         missing.map_or(Ok(()), |page| {
             Err(Failure::usage(format!(
-                "{} has no {page}: deploy the folder that the build writes",
+                "{} has no {page}: deploy the directory that the build writes",
                 self.folder.display()
             )))
         })

@@ -60,7 +60,7 @@ pub(super) fn scan(folder: &Path, hidden: Hidden) -> Result<Files, Failure> {
         })?;
         let path = entry.path();
         if !path.canonicalize().map_err(|error| wrong(path, &error))?.starts_with(&root) {
-            return Err(wrong(path, &"it is a symbolic link that leaves the folder"));
+            return Err(wrong(path, &"it is a symbolic link that leaves the directory"));
         }
         if path.is_dir() {
             continue;

@@ -16,7 +16,7 @@ use super::{Connection, EXIT_CODES};
 /// What can be done with a website.
 #[derive(Subcommand, Clone, Debug)]
 pub enum SiteCommand {
-    /// Publish a folder as a new release, all at once. Only changed files are sent
+    /// Publish a directory as a new release, all at once. Only changed files are sent
     #[command(after_help = EXIT_CODES)]
     Deploy(deploy::Deploy),
     /// Make an earlier release live again
