@@ -395,7 +395,7 @@ fn every_rpc_and_route_admits_only_its_callers() {
 }
 
 async fn set_staff_issuer(bed: &Bed) {
-    let issuer = holdfast::Issuer {
+    let issuer = Issuer {
         name: "staff".into(),
         url: STAFF_URL.into(),
         audience: "console".into(),
