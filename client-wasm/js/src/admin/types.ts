@@ -20,7 +20,7 @@ export interface AdminCallOptions {
 /** `admin`: everything. `monitor`: status and metrics. `data`: objects only. `backup`: reads all objects, versions and settings. */
 export type Role = "admin" | "monitor" | "data" | "backup";
 
-/** Only a data key has a bucket, a prefix and verbs. The defaults are all buckets and keys, and every verb but `share`, `history` and `purge`. */
+/** Only a scoped key (role `data`) has a bucket, a prefix and verbs. The defaults are all buckets and keys, and every verb but `share`, `grant`, `history` and `purge`. */
 export interface KeyRequest {
   readonly name: string;
   /** Default: `data`. `backup` needs feature level 4. */

@@ -140,7 +140,7 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_REGISTRY_DIR", value_name = "DIRECTORY")]
     pub registry_dir: Option<PathBuf>,
 
-    /// Replication factor of the first layout [default: 3; 1 for a standalone node]
+    /// Replication factor of the first layout [default: 3; standalone, one for each disk, up to 3]
     #[arg(long, env = "HOLDFAST_REPLICATION", value_name = "REPLICAS")]
     pub replication: Option<u8>,
 
@@ -152,7 +152,8 @@ pub struct SettingsInput {
     #[arg(long, env = "HOLDFAST_ACCEPT_ONE_DISK", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = clap::builder::BoolishValueParser::new())]
     pub accept_one_disk: Option<bool>,
 
-    /// Number of registered nodes needed to create the first layout [default: --replication]
+    /// Number of registered nodes needed to create the first layout [default: the disks of the fewest machines like
+    /// this one that can hold it]
     #[arg(long, env = "HOLDFAST_BOOTSTRAP_NODES", value_name = "NODES")]
     pub bootstrap_nodes: Option<u16>,
 
