@@ -1,4 +1,4 @@
-// A node's CPU time per site request, over that per public get of the same object.
+// A node's CPU time per site request, over that per public get of the same bytes.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -20,6 +20,7 @@ scope.defer(() => agent.destroy());
 const text = (kib) => randomBytes(kib * 512).toString("hex");
 await deploy(node, { "index.html": text(1), "about.html": text(1), [scriptOf(1)]: text(64) }, "--fallback=index.html");
 const [id] = await storedReleases(node);
+await node.cli.run("bucket", "create", "copies", await node.cli.file("public_read = true"));
 
 const side = (host, path) => {
   const load = async () => assert.equal((await visit(node, path, { agent, host, "accept-encoding": "gzip" })).status, 200);
@@ -31,7 +32,9 @@ for (const [name, path, file] of [
   ["1 KiB page without its .html", "/about", "about.html"],
   ["1 KiB fallback page", "/route", "index.html"],
 ]) {
-  const sides = { site: side("www.localhost", path), "public get": side(node.address, `/o/www/releases/${id}.gz/${file}`) };
+  // A release's files are public only at the site's domain.
+  await node.cli.run("cp", `www/releases/${id}.gz/${file}`, `copies/${file}`);
+  const sides = { site: side("www.localhost", path), "public get": side(node.address, `/o/copies/${file}`) };
   await bench.compare(`CPU per ${name}, µs`, sides, { warmUp: true });
 }
 await scope.close();
