@@ -26,7 +26,7 @@ pub(crate) const DISK_KEY: &str = "disk.key";
 #[derive(clap::Args, Clone, Debug)]
 pub struct Init {
     /// The directory for the files; created if missing. No file is overwritten
-    #[arg(default_value = "holdfast")]
+    #[arg(default_value = "holdfast", value_name = "DIRECTORY")]
     folder: PathBuf,
     /// Names and addresses for the certificate, besides localhost. A new private CA signs it. With three or more, each is also a
     /// machine of a cluster, and gets a directory

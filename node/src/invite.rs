@@ -22,7 +22,7 @@ pub(crate) struct Invite {
     #[arg(value_parser = host)]
     host: String,
     /// The directory of `holdfast init` [default: the one of ., cluster and holdfast that is such a directory]
-    #[arg(long)]
+    #[arg(long, value_name = "DIRECTORY")]
     folder: Option<PathBuf>,
     /// Bring the machine's existing directory up to date: new certificates, and the current secrets and members of etcd
     #[arg(long)]

@@ -20,6 +20,7 @@ use super::output::{print_rows, report, time_text};
 #[command(group(ArgGroup::new("retention").args(["keep", "keep_within"]).multiple(true)))]
 pub struct Backup {
     /// The backup directory; created if missing
+    #[arg(value_name = "DIRECTORY")]
     folder: PathBuf,
     /// Only this bucket or key prefix [default: everything]
     #[arg(value_name = "BUCKET[/PREFIX]")]

@@ -16,6 +16,7 @@ use super::output::report;
 #[derive(Args, Clone, Debug)]
 pub struct Restore {
     /// The backup directory
+    #[arg(value_name = "DIRECTORY")]
     folder: PathBuf,
     /// Only this bucket or key prefix [default: all of the generation]
     #[arg(value_name = "BUCKET[/PREFIX]")]

@@ -45,6 +45,7 @@ pub enum FolderCommand {
     /// Print a secret that a node has generated in its encrypted directory
     Read {
         /// The data directory
+        #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
         /// Which
         #[arg(value_parser = ["root-password", "cluster-secret"])]

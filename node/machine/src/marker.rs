@@ -17,6 +17,7 @@ pub enum DiskCommand {
     /// Mark a mounted disk for use. A running process with this directory in its data-dirs starts its node within seconds
     Add {
         /// The directory, as in data-dirs or index-dir
+        #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
         /// Accept an empty directory that seems to have no disk mounted
         #[arg(long, env = "HOLDFAST_ALLOW_SHARED_DEVICE", value_parser = clap::builder::BoolishValueParser::new())]
@@ -25,6 +26,7 @@ pub enum DiskCommand {
     /// Stop the node of a disk, so that it can be unmounted. Its data stays, and `disk add` starts it again
     Remove {
         /// The directory, as in data-dirs
+        #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
     },
 }

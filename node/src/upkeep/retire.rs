@@ -28,7 +28,7 @@ pub(crate) struct Retire {
     #[arg(long, value_name = "MACHINE", value_parser = host)]
     seat_to: Option<String>,
     /// The directory of `holdfast init`, which is updated [default: the one of ., cluster and holdfast that is such a directory]
-    #[arg(long)]
+    #[arg(long, value_name = "DIRECTORY")]
     folder: Option<PathBuf>,
     /// Allow more replicas to share a zone than before
     #[arg(long)]

@@ -22,6 +22,7 @@ use crate::output::report;
 #[derive(Args, Clone, Debug)]
 pub struct Deploy {
     /// The built site, with its index.html
+    #[arg(value_name = "DIRECTORY")]
     folder: PathBuf,
     #[command(flatten)]
     site: Site,

@@ -45,7 +45,7 @@ pub(crate) struct Rotate {
     #[arg(long)]
     step: bool,
     /// The directory of `holdfast init`, which also supplies the admin key [default: the one of ., cluster and holdfast that is such a directory]
-    #[arg(long)]
+    #[arg(long, value_name = "DIRECTORY")]
     folder: Option<PathBuf>,
     /// How long to wait for each phase
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
