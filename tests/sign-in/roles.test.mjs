@@ -95,7 +95,7 @@ const SCENARIOS = {
 
   async "a token that names several audiences belongs to its own client, and has no other client's role"(site) {
     const ops = (aud, azp) => tokenFor(aud, "olga", { groups: ["ops"], azp });
-    assert.deepEqual(await rightsOf(site.server, ops(["wiki", "console"], "wiki")), NO_RIGHTS);
+    assert.deepEqual(await rightsOf(site.server, ops(["wiki", "console"], "wiki")), { file: 401, metrics: 401 });
     assert.deepEqual(await rightsOf(site.server, ops(["web", "console"], "console")), ALL_RIGHTS);
     assert.equal((await site.storeOf(ops(["web", "console"], "web")).whoami()).owner, "user:default:olga");
   },
@@ -108,6 +108,36 @@ const SCENARIOS = {
     await setAudiences("console2");
     assert.deepEqual(await statusesOf({ url }), { url: 401 });
     await site.setIssuer(...SET_STAFF);
+  },
+
+  async "removing a client ends what it has signed, although its tokens name other audiences too"(site) {
+    await site.setStaffRoles("--audience=wiki", "--admin=groups=ops");
+    const wiki = await site.server.cliOf(tokenFor(["console", "wiki"], "olga", { groups: ["ops"], azp: "wiki" }));
+    const url = (await wiki.run("sign", PRIVATE_NAME)).trim();
+    assert.deepEqual(await statusesOf({ url }), { url: 200 });
+    await site.setIssuer(...SET_STAFF);
+    assert.deepEqual(await statusesOf({ url }), { url: 401 });
+  },
+
+  async "removing an app ends its users' signed URLs and watches, and no other app's"(site) {
+    const sign = (audience) => site.storeOf(tokenFor(audience, "ann")).signedUrl(PRIVATE_KEY);
+    const urls = { web: await sign("web"), phone: await sign("phone") };
+    const watch = site.storeOf(tokenFor("phone", "ann")).watch("users/ann/")[Symbol.asyncIterator]();
+    await watch.next();
+
+    await site.setIssuer("issuer", "set", "--url", LOGIN, "--audience=web");
+    await site.server.put("photos/users/ann/later.txt", "later");
+    assert.deepEqual(await statusesOf(urls), { web: 200, phone: 401 });
+    await assert.rejects(watch.next(), { code: "unauthenticated" });
+    await site.setIssuer(...SET_APPS);
+  },
+
+  async "removing an issuer does not hand its tokens to the console's issuer"(site) {
+    await site.server.cli.run("issuer", "rm", "default");
+    const { status, text } = await site.server.object("GET", PRIVATE_NAME, { token: tokenFor(["web", "console"], "ann", { azp: "web" }) });
+    assert.equal(status, 401);
+    assert.match(text, /azp names another client/);
+    await site.setIssuer(...SET_APPS);
   },
 
   async "issuers that share a URL have different users, and no token belongs to both"(site) {

@@ -337,9 +337,9 @@ impl Authenticator {
             Authority::Key(id) => {
                 document.keys.get(id).map(|key| self.expiry_of(key, document)).transpose()?.is_some()
             }
-            Authority::IssuerKeys(_) => document.issuers.iter().any(|(name, issuer)| {
-                self.data_key().each().any(|key| Self::issuer_authority(&key, name, issuer) == *authority)
-            }),
+            Authority::IssuerKeys(_) => {
+                document.issuers.iter().any(|(name, issuer)| self.is_authority_of(name, issuer, authority))
+            }
             Authority::Issuer(name) => document.issuers.contains_key(name),
             Authority::Role(..) => {
                 document.issuers.iter().any(|(name, issuer)| issuer.has_role_authority(name, authority))
@@ -355,9 +355,24 @@ impl Authenticator {
         }
     }
 
-    /// Depends on where the keys come from, so that replacing a leaked secret ends the URLs signed under it.
-    fn issuer_authority(data_key: &DataKey, name: &str, issuer: &StoredIssuer) -> Authority {
-        let source = [name, &issuer.url, &issuer.jwks_url, &issuer.public_key, &issuer.secret].join("\0");
+    fn is_authority_of(&self, name: &str, issuer: &StoredIssuer, authority: &Authority) -> bool {
+        self.data_key().each().any(|key| {
+            let mut audiences = issuer.audiences().map(Some).chain([None]);
+            audiences.any(|audience| Self::issuer_authority(&key, name, issuer, audience) == *authority)
+        })
+    }
+
+    /// Depends on where the keys come from and on the token's audience, so that replacing a leaked secret or removing an app ends
+    /// the URLs, sessions and watches that began under it. Below feature level 5 it has no audience, since older nodes check none.
+    fn issuer_authority(
+        data_key: &DataKey,
+        name: &str,
+        issuer: &StoredIssuer,
+        audience: Option<&String>,
+    ) -> Authority {
+        let mut parts = vec![name, &issuer.url, &issuer.jwks_url, &issuer.public_key, &issuer.secret];
+        parts.extend(audience.map(String::as_str));
+        let source = parts.join("\0");
         Authority::IssuerKeys(data_key.mac("holdfast issuer id", source.as_bytes()).to_hex()[..16].to_owned())
     }
 
@@ -408,10 +423,12 @@ impl Authenticator {
                 if let Some((role, authority)) = issuer.role_of(name, &claims) {
                     return Ok((Identity::of_staff(name, claims, role, authority), expires_unix_ms));
                 }
+                let binds_audience = self.backend.feature_level() >= FeatureLevel::MERGE;
+                let audience = issuer.audience_of(&claims).filter(|_| binds_audience);
                 if claims_bytes(&claims) > CLAIMS_BYTES_MAX {
                     claims.retain(|name, _| settings.uses_claim(name));
                 }
-                let authority = Self::issuer_authority(&self.data_key(), name, issuer);
+                let authority = Self::issuer_authority(&self.data_key(), name, issuer, audience);
                 return Ok((Identity::of_user(name.to_owned(), claims, authority), expires_unix_ms));
             }
         }

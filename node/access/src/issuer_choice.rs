@@ -36,5 +36,13 @@ pub(crate) fn issuer_of<'a>(
             "the token's audiences match the issuers {first} and {second}: request a token for one of them"
         )),
     })?;
-    Ok((name, &document.issuers[name]))
+    let issuer = &document.issuers[name];
+    if let Some(client) = claims.get("azp")
+        && !issuer.accepts_client(client.as_str().unwrap_or_default())
+    {
+        return Err(unauthenticated(format!(
+            "the token's azp names another client than the audiences of the issuer {name}, which has roles or serves the console"
+        )));
+    }
+    Ok((name, issuer))
 }

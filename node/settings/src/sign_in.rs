@@ -52,17 +52,27 @@ impl StoredIssuer {
         [&self.audience].into_iter().chain(&self.sign_in.more_audiences)
     }
 
+    /// The app that holds a token with these claims: its client id if that is an audience here, and else the first audience that it names.
+    pub fn audience_of(&self, claims: &Claims) -> Option<&String> {
+        let named_by = |claim: &str| {
+            let named = claims.get(claim)?;
+            self.audiences().find(|own| named.contains(own))
+        };
+        named_by("azp").or_else(|| named_by("aud"))
+    }
+
+    /// Whether it takes a token that the provider gave to this client. The audiences of an issuer for the console or with roles
+    /// are client ids, and some providers list all their apps in every token's `aud`. Other issuers' audiences may name an API.
+    pub fn accepts_client(&self, client: &str) -> bool {
+        let is_for_staff = self.sign_in.console || self.sign_in.conditions().next().is_some();
+        !is_for_staff || self.audiences().any(|audience| audience == client)
+    }
+
     /// The role of a user with these claims, and the authority that ends with the condition that gives it.
     pub fn role_of(&self, name: &str, claims: &Claims) -> Option<(StaffRole, Authority)> {
-        // The provider has given this token to another app, and only listed this issuer's audience in it.
-        let is_own_client = |client: &String| self.audiences().any(|audience| audience == client);
-        if !claims.get("azp").into_iter().flatten().all(is_own_client) {
-            return None;
-        }
         let holds = |text: &str| text.parse().is_ok_and(|condition: ClaimCondition| condition.holds(claims));
         let (role, condition) = self.sign_in.conditions().find(|(_, condition)| holds(condition))?;
-        let audience =
-            self.audiences().find(|own| claims.get("aud").is_some_and(|given| given.contains(own)))?;
+        let audience = self.audience_of(claims)?;
         Some((role, self.role_authority(name, role, [audience, condition])))
     }
 
