@@ -9,6 +9,7 @@ import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
 import { scene } from "../images/pictures.mjs";
 import { assertServes, build, deploy, pageOf, release, scriptOf, storedReleases, visit } from "./sites.mjs";
 
@@ -133,4 +134,31 @@ test("a bucket's [[public]] tables and its root's files, at the first deploy", a
   assert.match(stderr, /such as "pay\.csv", stay public/);
   await assertServes(node, "/", 200, pageOf(1));
   assert.equal((await visit(node, "/drafts/a.html")).status, 401);
+});
+
+test("nothing publishes a withdrawn file again", async (t) => {
+  const scope = Scope.of(t);
+  const node = await Server.start(scope, "node", { secrets: await createSecrets(scope) });
+  await deploy(node, { ...release(1), "pay.csv": PAY });
+  const [first] = await storedReleases(node);
+  for (let number = 2; number <= 6; number++) await deploy(node, release(number), "--keep=10");
+  await assertServes(node, `/${scriptOf(1)}`, 404, NOT_FOUND);
+
+  await t.test("not the drop of a later release", async () => {
+    await node.cli.run("site", "drop", "www", "4");
+    await assertServes(node, `/${scriptOf(1)}`, 404, NOT_FOUND);
+    await assertServes(node, `/${scriptOf(2)}`, 200, "// 2");
+  });
+
+  await t.test("but a rollback to its release does", async () => {
+    await node.cli.run("site", "rollback", "www", "1");
+    await node.cli.run("site", "rollback", "www", "6");
+    await assertServes(node, `/${scriptOf(1)}`, 200, "// 1");
+  });
+
+  await t.test("not the removal of the list of releases", async () => {
+    await node.cli.run("rm", "www/current");
+    await until("the node serves the bucket's root", async () => (await visit(node, "/")).status === 404);
+    await assertServes(node, `/releases/${first}/pay.csv`, 404, NOT_FOUND);
+  });
 });

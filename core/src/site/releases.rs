@@ -13,6 +13,8 @@ pub const CURRENT: &str = "current";
 pub const FOLDER: &str = "releases/";
 /// A node serves what it finds through an older copy for this long.
 pub const CURRENT_CACHED_MS: u64 = 1000;
+/// The releases that are searched for an asset, which a page in an open tab may still need.
+pub(super) const SEARCHED_MAX: usize = 5;
 
 /// Stored as JSON.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -34,6 +36,9 @@ pub struct Release {
     pub created_unix_ms: u64,
     pub files: u64,
     pub bytes: u64,
+    /// The release supplies no assets, although dropping later ones has moved it up the list.
+    #[cfg_attr(feature = "serde", serde(default, skip_serializing_if = "core::ops::Not::not"))]
+    pub is_withdrawn: bool,
 }
 
 impl Release {
@@ -53,9 +58,18 @@ impl Releases {
     /// Makes a new or a kept release live, and keeps so many.
     pub fn publish(&mut self, release: Release, keep: usize) {
         self.releases.retain(|other| other.id != release.id);
-        self.releases.insert(0, release);
+        self.releases.insert(0, Release { is_withdrawn: false, ..release });
         self.releases.truncate(keep);
         self.pending = None;
+    }
+
+    /// Takes releases other than the live one off the list, and returns them. No asset that was withdrawn comes back.
+    pub fn forget(&mut self, numbers: &[u64]) -> Vec<Release> {
+        for release in self.releases.iter_mut().skip(SEARCHED_MAX) {
+            release.is_withdrawn = true;
+        }
+        let after_live = self.releases.len().min(1);
+        self.releases.extract_if(after_live.., |release| numbers.contains(&release.number())).collect()
     }
 
     /// The newest that is older than the live one.

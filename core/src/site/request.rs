@@ -4,10 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::assets::{extension, is_asset, is_code, is_compressed};
+use super::releases::SEARCHED_MAX;
 use super::{CURRENT, FOLDER, RULE_FILES, Releases, Website};
-
-/// The releases that are searched for an asset, which a page in an open tab may still need.
-const SEARCHED_MAX: usize = 5;
 
 /// What matters of a request.
 #[derive(Clone, Copy, Debug)]
@@ -106,11 +104,14 @@ impl Request<'_> {
         path: &str,
         answer: Answer,
     ) -> impl Iterator<Item = Candidate> + use<> {
+        let is_deployed = pending.is_some() || !releases.is_empty();
+        // Releases outlast a deleted `current`.
         let is_own =
-            (path == CURRENT || path.starts_with(FOLDER)) && (pending.is_some() || !releases.is_empty());
+            Releases::path_of(path).is_some() || is_deployed && (path == CURRENT || path.starts_with(FOLDER));
         let is_root = nth == releases.len() && nth <= 1 && releases.iter().all(|live| live.number() == 1);
         let keys = match releases.get(nth) {
             _ if RULE_FILES.contains(&path) => [None, None],
+            Some(release) if nth > 0 && release.is_withdrawn => [None, None],
             Some(release) => {
                 let key = |form| [FOLDER, &release.id, form, path].concat();
                 [(self.takes_gzip && is_compressed(path)).then(|| key(".gz/")), Some(key("/"))]

@@ -108,6 +108,7 @@ impl<'a> Deployer<'a> {
             created_unix_ms,
             files: files.len() as u64,
             bytes: files.values().map(|(_, size)| size).sum(),
+            is_withdrawn: false,
         })
     }
 
@@ -127,8 +128,7 @@ impl<'a> Deployer<'a> {
             .first()
             .cloned()
             .ok_or_else(|| invalid("the site has no release".to_owned()))?;
-        let is_dropped = |release: &mut Release| numbers.contains(&release.number());
-        let dropped = Vec::from_iter(self.releases.releases.extract_if(1.., is_dropped));
+        let dropped = self.releases.forget(numbers);
         match self.publish(live, usize::MAX).await {
             Err(error) if is_full(&error) => {}
             published => return published,
