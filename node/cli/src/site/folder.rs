@@ -1,5 +1,6 @@
 //! The files of a site's folder, checked and hashed before anything is sent.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::path::Path;
 
@@ -15,12 +16,13 @@ const FILES_MAX: usize = 100_000;
 const PATH_BYTES_MAX: usize = 960;
 
 /// Hidden files and folders that hold credentials or a repository's history. So do those that begin with `.env`.
-const SECRET_NAMES: [&str; 14] = [
+const SECRET_NAMES: [&str; 15] = [
     ".git",
     ".hg",
     ".svn",
     ".git-credentials",
     ".aws",
+    ".dev.vars",
     ".docker",
     ".gnupg",
     ".kube",
@@ -59,8 +61,12 @@ pub(super) fn scan(folder: &Path, hidden: Hidden) -> Result<Files, Failure> {
             None => wrong(folder, &error),
         })?;
         let path = entry.path();
-        if !path.canonicalize().map_err(|error| wrong(path, &error))?.starts_with(&root) {
+        let target = path.canonicalize().map_err(|error| wrong(path, &error))?;
+        let Ok(within_root) = target.strip_prefix(&root) else {
             return Err(wrong(path, &"it is a symbolic link that leaves the directory"));
+        };
+        if within_root.iter().any(is_secret) {
+            return Err(wrong(path, &"it is a symbolic link to a hidden file that may hold secrets"));
         }
         if path.is_dir() {
             continue;
@@ -109,8 +115,7 @@ pub(super) fn check_rules(folder: &Path, files: &Files) -> Result<(), Failure> {
 
 /// Decides, and says so.
 fn publishes_hidden(path: &Path, hidden: Hidden) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    if SECRET_NAMES.contains(&name.as_str()) || name.starts_with(".env") {
+    if path.file_name().is_some_and(is_secret) {
         eprintln!("note: {path:?} is hidden, and is not published: it may hold secrets");
         return false;
     }
@@ -120,4 +125,9 @@ fn publishes_hidden(path: &Path, hidden: Hidden) -> bool {
     };
     eprintln!("note: {path:?} is hidden, and {fate}");
     hidden == Hidden::Published
+}
+
+fn is_secret(name: &OsStr) -> bool {
+    let name = name.to_string_lossy().to_lowercase();
+    SECRET_NAMES.contains(&name.as_str()) || name.starts_with(".env")
 }
