@@ -169,6 +169,13 @@ impl Client {
         })
     }
 
+    /// The settings that a deploy must check, for the CLI. `None`: the caller may not deploy, or the node is older than 0.4.0.
+    #[doc(hidden)]
+    pub async fn site_settings(&self, bucket: &str) -> Result<Option<v1::SiteSettings>, Error> {
+        let who = call!(self, GrantsClient, who_am_i, v1::WhoAmIRequest { bucket: bucket.to_owned() }, 0)?;
+        Ok(who.site)
+    }
+
     async fn list_grants(&self, bucket: &str, prefix: &str, received: bool) -> Result<Vec<Grant>, Error> {
         let (mut grants, mut next) = (Vec::new(), Some(String::new()));
         while let Some(page_token) = next {

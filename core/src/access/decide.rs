@@ -3,7 +3,7 @@
 use crate::access::{Action, BucketPolicy, Caller, Claims, Delegation, Limits, Link, On, Rule, Verb};
 use crate::condition::Condition;
 use crate::image::ImageOptions;
-use crate::site::Releases;
+use crate::site::{FOLDER, Releases};
 use crate::term::{Ballot, Version};
 
 /// Why an action is allowed.
@@ -71,6 +71,12 @@ pub fn decide_visit(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>)
         return Err(Denial::NoGrant);
     }
     decide_with(policy, caller, action, Public::Counts)
+}
+
+/// Whether the bucket lets a website's visitors read this path of a release.
+pub fn may_visit(policy: &BucketPolicy, bucket: &str, path: &str) -> bool {
+    let key = [FOLDER, &Releases::default().begin(0), "/", path].concat();
+    decide_visit(policy, &Caller::Anonymous, &Action::new(bucket, &key, Verb::Read)).is_ok()
 }
 
 /// Whether what a bucket allows everybody counts for an action.

@@ -26,8 +26,8 @@ use alloc::vec::Vec;
 pub use allowance::{Allowance, allowance};
 pub use authority::Authority;
 pub use decide::{
-    Denial, ImageDenial, Miss, Permit, decide, decide_image, decide_visit, pin, restrict, restricting_limit,
-    takes_over,
+    Denial, ImageDenial, Miss, Permit, decide, decide_image, decide_visit, may_visit, pin, restrict,
+    restricting_limit, takes_over,
 };
 pub use delegation::{Audience, Backing, Delegation, Lapse, LentRules, Path, Pin};
 pub use glob::Glob;

@@ -36,6 +36,11 @@ impl Website {
         let domain = if bucket.contains('.') { bucket.into() } else { [bucket, ".localhost"].concat() };
         Self { domains: [domain].into(), index: "index.html".into(), fallback: None, not_found: None }
     }
+
+    /// The paths of the pages that the settings name, which every release needs.
+    pub fn pages(&self) -> impl Iterator<Item = &String> {
+        [&self.index].into_iter().chain(&self.fallback).chain(&self.not_found)
+    }
 }
 
 /// Whether a site can have this host name. Addresses and single labels are left to the nodes.

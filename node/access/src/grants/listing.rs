@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::access::{Caller, Recipient, Verb};
+use holdfast_core::access::{Caller, Recipient, Verb, may_visit};
 use holdfast_core::error::Error;
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::Query;
+use holdfast_core::site::CURRENT;
 use holdfast_proto::v1;
 use node_backend::page_token::{decode_page_token, encode_page_token};
 
@@ -53,6 +54,7 @@ impl Grants<'_> {
                 .filter(|at| *at < u64::MAX)
                 .unwrap_or(0),
             enforced: self.authorizer.is_enforced,
+            site: self.site_settings(),
             ..Default::default()
         };
         who.kind = String::from(match principal.caller() {
@@ -76,6 +78,22 @@ impl Grants<'_> {
             Caller::Admin => "admin",
         });
         who
+    }
+
+    /// `None`: the caller may not deploy into the bucket.
+    fn site_settings(&self) -> Option<v1::SiteSettings> {
+        let bucket = self.store.bucket.as_str();
+        let may_deploy = self.context.principal.caller().has_in_scope(bucket, CURRENT, Verb::Replace);
+        if self.authorizer.is_enforced && !may_deploy {
+            return None;
+        }
+        let policy = self.settings.policy(bucket);
+        let Some(site) = &policy.website else { return Some(v1::SiteSettings::default()) };
+        Some(v1::SiteSettings {
+            domains: site.domains.clone(),
+            pages: site.pages().cloned().collect(),
+            is_index_public: !self.authorizer.is_enforced || may_visit(policy, bucket, &site.index),
+        })
     }
 
     /// One page of the keys under `scopes`.

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::Args;
 use futures_util::{TryStreamExt as _, future};
 use holdfast::{Ambient as _, Client, Code, ListOptions, SystemAmbient};
-use holdfast_core::access::{Action, BucketPolicy, Caller, Verb, decide_visit, review};
+use holdfast_core::access::{BucketPolicy, may_visit, review};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::site::{CURRENT, FOLDER, RULE_FILES, Release, Releases, Website, is_hashed};
+use holdfast_core::site::{CURRENT, FOLDER, RULE_FILES, Release, Website, is_hashed};
 use indicatif::HumanBytes;
 use node_objects::{parse_bucket_config, with_website};
 use node_site::{Deployer, Files, Open, is_full};
@@ -149,7 +149,7 @@ impl Deploy {
     }
 
     /// Makes the bucket a website. Answers its domains, and the settings that must wait for the new release, since they would
-    /// change the live one. A data key can deploy to a live site, but sees no settings.
+    /// change the live one. A scoped key can deploy to a live site, but changes no settings.
     async fn configure(
         &self,
         client: &Client,
@@ -164,7 +164,9 @@ impl Deploy {
                         "a site's first deploy, --domain and --fallback need an admin key".to_owned(),
                     ));
                 }
-                return self.check_pages(&Website::of(bucket), files).map(|()| Default::default());
+                let site = self.site.served(client).await?;
+                self.check_pages(&site.pages, files)?;
+                return Ok((site.domains, None));
             }
             config => config?,
         };
@@ -177,7 +179,7 @@ impl Deploy {
         let config = with_website(&config, Some(&site), true).map_err(holdfast::Error::from)?;
         let new = parse_bucket_config(&config).map_err(holdfast::Error::from)?;
         let site = new.website.as_ref().expect("it was just set");
-        self.check_pages(site, files)?;
+        self.check_pages(site.pages(), files)?;
         check_readable(&new, bucket, files)?;
         if let Some(domain) = site.domains.iter().find(|domain| {
             self.endpoints().any(|uri| uri.host().is_some_and(|host| host.eq_ignore_ascii_case(domain)))
@@ -269,12 +271,12 @@ impl Deploy {
         Ok(())
     }
 
-    fn check_pages(&self, site: &Website, files: &Files) -> Result<(), Failure> {
-        let missing = [&site.index]
-            .into_iter()
-            .chain(&site.fallback)
-            .chain(&site.not_found)
-            .find(|page| !files.contains_key(*page));
+    fn check_pages<'a>(
+        &self,
+        pages: impl IntoIterator<Item = &'a String>,
+        files: &Files,
+    ) -> Result<(), Failure> {
+        let missing = pages.into_iter().find(|page| !files.contains_key(*page));
         missing.map_or(Ok(()), |page| {
             Err(Failure::usage(format!(
                 "{} has no {page}: deploy the directory that the build writes",
@@ -309,12 +311,7 @@ async fn check_level(client: &Client, files: &Files) -> Result<(), Failure> {
 
 /// Errors unless visitors may read the index page, and warns of other files that they may not. `[[public]]` tables can deny either.
 fn check_readable(policy: &BucketPolicy, bucket: &str, files: &Files) -> Result<(), Failure> {
-    let mut releases = Releases::default();
-    let folder = format!("{FOLDER}{}/", releases.begin(0));
-    let is_denied = |path: &&String| {
-        decide_visit(policy, &Caller::Anonymous, &Action::new(bucket, &format!("{folder}{path}"), Verb::Read))
-            .is_err()
-    };
+    let is_denied = |path: &&String| !may_visit(policy, bucket, path);
     if let Some(index) = policy.website.as_ref().map(|site| &site.index).filter(is_denied) {
         return Err(Failure::usage(format!(
             "the [[public]] tables of bucket {bucket} do not let visitors read {index}: allow read on {FOLDER}*"

@@ -5,7 +5,9 @@ mod drop;
 mod folder;
 
 use clap::{Args, Subcommand};
-use holdfast::{Code, Error};
+use holdfast::{Client, Code, Error};
+use holdfast_core::site::Website;
+use holdfast_proto::v1::SiteSettings;
 use node_site::Deployer;
 use serde_json::json;
 
@@ -47,6 +49,31 @@ pub struct Site {
     connection: Connection,
 }
 
+impl Site {
+    /// Errors unless visitors would get a release that goes live now.
+    async fn served(&self, client: &Client) -> Result<SiteSettings, Failure> {
+        let bucket = &self.bucket;
+        let Some(site) = client.site_settings(bucket).await? else {
+            eprintln!(
+                "warning: the node does not tell this key whether bucket {bucket} is served as a website"
+            );
+            let pages = Website::of(bucket).pages().cloned().collect();
+            return Ok(SiteSettings { pages, ..SiteSettings::default() });
+        };
+        if site.domains.is_empty() {
+            return Err(Failure::usage(format!(
+                "bucket {bucket} is no longer a website: deploy with an admin key and --domain to serve it again"
+            )));
+        }
+        if !site.is_index_public {
+            return Err(Failure::usage(format!(
+                "the settings of bucket {bucket} do not let visitors read the site: an admin must make it public first"
+            )));
+        }
+        Ok(site)
+    }
+}
+
 impl SiteCommand {
     pub(super) async fn run(&self) -> Result<(), Failure> {
         let site = match self {
@@ -76,10 +103,14 @@ impl SiteCommand {
             })?
             .clone();
         let number = wanted.number();
-        if (deployer.files_of(&wanted).await?.len() as u64) < wanted.files {
+        let files = deployer.files_of(&wanted).await?;
+        if (files.len() as u64) < wanted.files {
             return Err(Failure::not_found(format!(
                 "files of release {number} were deleted: deploy it again"
             )));
+        }
+        for page in site.served(&client).await?.pages.iter().filter(|page| !files.contains_key(*page)) {
+            eprintln!("warning: release {number} has no {page}, which the site's settings name");
         }
         deployer.publish(wanted, usize::MAX).await.map_err(failure)?;
         report(&if site.json {
