@@ -6,9 +6,9 @@ use unicode_normalization::UnicodeNormalization as _;
 
 /// The accents of Latin, Greek and Cyrillic letters. The marks of other scripts, such as Devanagari's vowels, are letters.
 const ACCENTS: RangeInclusive<char> = '\u{300}'..='\u{36f}';
-/// Letters whose stroke or ligature does not decompose, with what people type for them.
-const PLAIN_LETTERS: [(char, &str); 7] =
-    [('ß', "ss"), ('ς', "σ"), ('ø', "o"), ('ł', "l"), ('đ', "d"), ('æ', "ae"), ('œ', "oe")];
+/// Letters whose stroke or ligature does not decompose, and the curly apostrophe, with what people type for them.
+const PLAIN_LETTERS: [(char, &str); 8] =
+    [('ß', "ss"), ('ς', "σ"), ('ø', "o"), ('ł', "l"), ('đ', "d"), ('æ', "ae"), ('œ', "oe"), ('’', "'")];
 
 /// The words that a key must all contain, in any order, case and Unicode form, and with or without accents.
 pub(crate) struct NameSearch {
@@ -58,6 +58,7 @@ mod tests {
             ("gross", "GROẞ"),
             ("abc", "ＡＢＣ"),
             ("lodz", "Łódź"),
+            ("ann's", "Ann’s notes"),
             ("istanbul", "İstanbul"),
             ("οδοσ", "Οδός"),
             ("", "anything"),
