@@ -33,6 +33,8 @@ const ROUTES = {
     ["GET /o/", "400", "400"],
     ["GET /_s/", "400", "400"],
   ],
+  // tus has no GET. An upload's life has a test of its own.
+  Tus: ["/_tus", "/_tus/"].map((path) => [`GET ${path}`, "412", "412"]),
   Health: ["/healthz", "/minio/health/live"].map((path) => [`GET ${path}`, "200", "200"]),
   Ready: PROBES.map((path) => [`GET ${path}`, "200", "200"]),
   Metrics: [["GET /metrics", "200", "401"]],
@@ -118,6 +120,21 @@ async function ofHttp(t, cluster, url) {
       await uncached(send(method, url + path), anonymous);
     });
   }
+
+  await t.test("each request of a tus upload reaches the node", async () => {
+    const version = { "tus-resumable": "1.0.0" };
+    const signed = { ...version, ...bearer(token) };
+    const creation = { "upload-length": "2", "upload-metadata": `bucketName ${btoa("private")},objectName ${btoa("tus")}` };
+    const { location } = await uncached(send("POST", `${url}/_tus`, { headers: { ...creation, ...signed } }), "201");
+    await uncached(send("POST", `${url}/_tus`, { headers: { ...creation, ...version } }), "401");
+    const upload = url + new URL(location, url).pathname;
+    for (const offset of ["0", "1"]) {
+      assert.equal((await uncached(send("HEAD", upload, { headers: signed }), "200"))["upload-offset"], offset);
+      await uncached(send("HEAD", upload, { headers: version }), "401");
+      const headers = { ...signed, "upload-offset": offset, "content-type": "application/offset+octet-stream" };
+      await uncached(send("PATCH", upload, { headers, body: "x" }), "204");
+    }
+  });
 
   await t.test("preflights", async () => {
     const headers = { origin: "https://app.test", "access-control-request-method": "GET" };
