@@ -1,7 +1,8 @@
 import { useQuery } from "@tanstack/react-query";
-import type { Store } from "holdfast";
+import type { ObjectInfo, Store } from "holdfast";
 import { type EndedSharing, type Unshared, unshare } from "holdfast/folders";
 import { useRef, useState } from "react";
+import type { SeenVersion } from "../history/bulk.js";
 import { type Undoable, undoableDelete } from "../history/undo-bar.js";
 import { isInTrash, useVersioning, type Versioning } from "../history/versioning.js";
 import { useSession } from "../session/session.js";
@@ -40,7 +41,7 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onEnd
   const { hasToken } = useSession();
   const folders = entries.filter((entry) => typeof entry === "string");
   const [progress, setProgress] = useState(NOTHING);
-  const deleted = useRef<string[]>([]).current;
+  const deleted = useRef<SeenVersion[]>([]).current;
   const ended = useRef<EndedSharing[]>([]).current;
   const query = useVersioning(store, prefix);
   const state = query.isFetching ? "pending" : query.isSuccess ? query.data : "error";
@@ -54,19 +55,19 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onEnd
   const remove = async (signal: AbortSignal) => {
     const versioning = state === "pending" ? (await query.refetch({ cancelRefetch: false })).data : state;
     try {
-      for await (const keys of batchesOf(store, entries, endSharing, signal)) {
+      for await (const files of batchesOf(store, entries, endSharing, signal)) {
         signal.throwIfAborted();
         // Without the signal: an undo needs the outcome for every key.
-        const results = await store.deleteMany(keys);
-        const done = keys.filter((_, at) => results[at]?.ok && results[at].value);
-        deleted.push(...done);
+        const results = await store.deleteMany(files.map(keyOf));
+        const done = files.filter((_, at) => results[at]?.ok && results[at].value);
+        deleted.push(...done.map(({ key, modified, hash }) => ({ key, modified, hash })));
         setProgress((before) => tallyOf(done, before));
         const errors = results.flatMap((result) => (result.ok ? [] : [result.error]));
         if (errors.length > 0) throw errors.find(({ code }) => code === "outcome-unknown") ?? errors[0];
       }
     } finally {
       if (deleted[0] !== undefined) {
-        const isKept = versioning === "denied" ? await isInTrash(store, deleted[0]) : versioning === "enabled";
+        const isKept = versioning === "denied" ? await isInTrash(store, deleted[0].key) : versioning === "enabled";
         onUndoable(isKept ? undoableDelete(store, deleted) : undefined);
       }
     }
@@ -115,13 +116,13 @@ function SharingPreview({ store, folders }: { store: Store; folders: string[] })
 /** The selected files, and then those in the selected folders. Each folder's sharing ends as in `deletePrefix`, which tells no keys to undo. */
 async function* batchesOf(
   store: Store, entries: Entry[], endSharing: (folder: string) => Promise<Unshared>, signal: AbortSignal,
-): AsyncGenerator<string[]> {
-  const keys = entries.filter((entry) => typeof entry !== "string").map(keyOf);
-  for (let at = 0; at < keys.length; at += BATCH_KEYS) yield keys.slice(at, at + BATCH_KEYS);
+): AsyncGenerator<readonly ObjectInfo[]> {
+  const files = entries.filter((entry) => typeof entry !== "string");
+  for (let at = 0; at < files.length; at += BATCH_KEYS) yield files.slice(at, at + BATCH_KEYS);
   for (const folder of entries.filter((entry) => typeof entry === "string")) {
     signal.throwIfAborted();
     const { kept } = await endSharing(folder);
-    for await (const { objects } of store.list(folder, { signal, pageSize: BATCH_KEYS }).pages()) yield objects.map(keyOf);
+    for await (const { objects } of store.list(folder, { signal, pageSize: BATCH_KEYS }).pages()) yield objects;
     if (kept > 0 && (await endSharing(folder)).kept > 0) {
       throw new Error(`${folder} is still shared, since it got new files meanwhile or you may not delete there.`);
     }

@@ -3,7 +3,7 @@
 import { useQuery } from "@tanstack/react-query";
 import type { RewindChange, RewindResult, Store } from "holdfast";
 import { useRef, useState } from "react";
-import { formatTally, NOTHING, tallyOf, totalOf } from "../files/tally.js";
+import { formatTally, NOTHING, type Tally, tallyOf, totalOf } from "../files/tally.js";
 import { Button, Field } from "../ui/controls.js";
 import { ActionDialog, InfoDialog } from "../ui/dialog.js";
 import { messageOf } from "../ui/errors.js";
@@ -68,7 +68,7 @@ function Rewind({ title, store, prefix, onUndoable, onClose }: Props & { title: 
     let count = changed;
     setRunning(true);
     try {
-      await rewind(store, prefix, new Date(time), {
+      const { gone } = await rewind(store, prefix, new Date(time), {
         signal,
         onBegan(start) {
           began.current ??= start;
@@ -78,7 +78,8 @@ function Rewind({ title, store, prefix, onUndoable, onClose }: Props & { title: 
           setChanged(count);
         },
       });
-      onUndoable(undoable(`Restored to ${formatTime(new Date(time))}: ${formatTally(count)} changed.`));
+      const skipped = totalOf(gone) > 0 ? ` ${notKept(gone)}` : "";
+      onUndoable(undoable(`Restored to ${formatTime(new Date(time))}: ${formatTally(count)} changed.${skipped}`));
     } catch (error) {
       // A page that was cut off may have changed files that were never reported.
       if (began.current) onUndoable(undoable(`The restore to ${formatTime(new Date(time))} is incomplete.`));
@@ -91,7 +92,10 @@ function Rewind({ title, store, prefix, onUndoable, onClose }: Props & { title: 
     const before = began.current ?? new Date();
     return {
       message: `${outcome} Undo returns the whole folder to ${formatTime(before)}.`,
-      undo: (signal, onKey) => rewind(store, prefix, before, { signal, onKey }),
+      async undo(signal, onKey) {
+        const { gone } = await rewind(store, prefix, before, { signal, onKey });
+        if (totalOf(gone) > 0) throw new Error(notKept(gone));
+      },
     };
   };
   const plan = preview.isSuccess && !preview.isFetching ? preview.data : undefined;
@@ -153,6 +157,10 @@ function differing({ restored, deleted, gone, failed }: RewindResult): number {
   return restored + deleted + gone + failed;
 }
 
+function notKept(gone: Tally): string {
+  return `${formatTally(gone)} could not be restored: the version of that time is no longer kept.`;
+}
+
 interface RewindOptions {
   signal: AbortSignal;
   /** Called with each key that was changed. */
@@ -161,14 +169,16 @@ interface RewindOptions {
   onBegan?(began: Date): void;
 }
 
-/** Rejects at the end if any key was refused. */
+/** Resolves to the count of keys whose version of that time is gone. Rejects at the end if any key was refused. */
 async function rewind(store: Store, prefix: string, time: Date, { signal, onKey, onBegan }: RewindOptions) {
+  let gone = NOTHING;
   let refused = NOTHING;
   let refusal: unknown;
   await store.versions.rewind(prefix, time, {
     signal,
     onChange(change) {
       if (change.action === "restore" || change.action === "delete") onKey(change.key);
+      if (change.action === "gone") gone = tallyOf([change.key], gone);
       if (change.action !== "fail") return;
       refused = tallyOf([change.key], refused);
       refusal ??= change.error;
@@ -176,4 +186,5 @@ async function rewind(store: Store, prefix: string, time: Date, { signal, onKey,
     onProgress: ({ began }) => onBegan?.(began),
   });
   if (totalOf(refused) > 0) throw new Error(`${formatTally(refused)} could not be changed. ${messageOf(refusal)}`);
+  return { gone };
 }

@@ -14,7 +14,7 @@ import { formatBytes, formatDate, formatNumber } from "../ui/format.js";
 import { PageHeader, Table } from "../ui/layout.js";
 import { PrefixSearch } from "../ui/prefix-search.js";
 import { Empty, ErrorNotice, Loaded, Notice } from "../ui/states.js";
-import { undeleteKeys } from "./bulk.js";
+import { undeletePrefix, undeleteVersions } from "./bulk.js";
 import { firstItems } from "./first-items.js";
 import { LockBadges } from "./locks.js";
 import { PurgeTrashDialog } from "./purge-dialogs.js";
@@ -64,7 +64,7 @@ function Trash({ store, prefix }: Props) {
     setSelection(new Set());
     return query.refetch();
   };
-  const undelete = useMutation({ mutationFn: (entries: TrashEntry[]) => undeleteKeys(store, entries, {}), onSettled: onChanged });
+  const undelete = useMutation({ mutationFn: (entries: TrashEntry[]) => undeleteVersions(store, entries, {}), onSettled: onChanged });
   const entries = query.data?.items ?? [];
   const selected = entries.filter(({ key }) => selection.has(key));
   const onClose = () => setDialog(undefined);
@@ -183,7 +183,7 @@ function UndeleteAllDialog({ store, prefix, onChanged, onClose }: Props & { onCh
       title={`Undelete everything in ${store.bucket}/${prefix}?`}
       confirm="Undelete all"
       progress={totalOf(count) > 0 && `${formatTally(count)} undeleted`}
-      action={(signal) => undeleteKeys(store, store.trash.list(prefix, { signal }), { signal, onDone }).finally(onChanged)}
+      action={(signal) => undeletePrefix(store, prefix, { signal, onDone }).finally(onChanged)}
       onClose={onClose}
     >
       <p>Every deleted file here comes back, whenever it was deleted, also in subfolders.</p>

@@ -8,7 +8,7 @@ import { formatTally, NOTHING, tallyOf } from "../files/tally.js";
 import { Button, IconButton } from "../ui/controls.js";
 import { ErrorNotice } from "../ui/states.js";
 import { useUnloadWarning } from "../ui/use-unload-warning.js";
-import { undeleteKeys } from "./bulk.js";
+import { type SeenVersion, undeleteVersions } from "./bulk.js";
 
 export interface Undoable {
   /** What happened, as a sentence. */
@@ -17,13 +17,13 @@ export interface Undoable {
   undo(signal: AbortSignal, onKey: (key: string) => void): Promise<void>;
 }
 
-/** Undeletes exactly these keys, so that files deleted earlier from the same folder stay in the trash. */
-export function undoableDelete(store: Store, keys: readonly string[]): Undoable {
-  const left = new Set(keys);
+/** Undeletes exactly these versions, so that files deleted earlier from the same folder stay in the trash. */
+export function undoableDelete(store: Store, deleted: readonly SeenVersion[]): Undoable {
+  const left = new Map(deleted.map((version) => [version.key, version]));
   return {
-    message: `${formatTally(tallyOf(keys))} moved to the trash.`,
+    message: `${formatTally(tallyOf([...left.keys()]))} moved to the trash.`,
     undo: (signal, onKey) =>
-      undeleteKeys(store, Array.from(left, (key) => ({ key })), {
+      undeleteVersions(store, [...left.values()], {
         signal,
         onDone(key) {
           left.delete(key);
