@@ -48,7 +48,6 @@ function configuration(appUrl) {
     pkce: { required: () => true },
     clientBasedCORS: (_context, origin) => origin === appUrl.origin,
     findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub }) }),
-    issueRefreshToken: () => true,
     extraParams: ["audience"],
     ttl: Object.fromEntries(["AccessToken", "IdToken", "Interaction", "Grant", "RefreshToken", "Session"].map((name) => [name, HOUR_S])),
     // The built-in pages load a font from another host.

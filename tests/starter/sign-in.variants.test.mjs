@@ -34,10 +34,34 @@ for (const { token, audience } of KINDS) {
 
     await spoilAndReload(page, [token, "refresh_token"]);
     await page.getByRole("button", { name: "Sign in" }).waitFor();
+    assert.match(await page.getByRole("alert").textContent(), /session has ended/);
     await page.goto(`${app.url}?code=old&state=unknown`);
     assert.match(await page.getByRole("alert").textContent(), /state/);
   });
 }
+
+test("a session without a refresh token ends during an upload, and the page says so once", async (t) => {
+  const scope = Scope.of(t);
+  const app = await App.prepare(scope);
+  app.configure({ scope: "openid" });
+  outputOf(await app.deploy());
+  const page = await (await launchChromium(scope, [RESOLVE_SITES])).newPage();
+  await page.goto(app.url);
+  await signIn(page, "ann");
+  await page.getByText("No photos yet").waitFor();
+
+  await page.route("**/holdfast.v1.Objects/Put*", (route) => {
+    const headers = route.request().headers();
+    return route.continue({ headers: { ...headers, authorization: `${headers.authorization.slice(0, -8)}AAAAAAAA` } });
+  });
+  await page.locator("input[type=file]").setInputFiles(PHONE_PHOTO);
+  await page.getByRole("button", { name: "Sign in" }).waitFor();
+  assert.match(await page.getByRole("alert").textContent(), /session has ended.*upload has failed/);
+
+  await page.reload();
+  await page.getByRole("button", { name: "Sign in" }).waitFor();
+  assert.equal(await page.getByRole("alert").count(), 0);
+});
 
 /** Changes the end of the stored tokens, so that the node or the provider refuses them, as after their expiry. */
 async function spoilAndReload(page, tokens) {

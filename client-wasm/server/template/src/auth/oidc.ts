@@ -7,6 +7,9 @@ import type { Auth, Session } from "./session";
 
 /** Set from a sign-out until the next sign-in. */
 const SIGNED_OUT_KEY = "signed-out";
+/** Set when a session ends by itself, until the reloaded page has said so. */
+const ENDED_KEY = "session-ended";
+const ENDED_MESSAGE = "Your session has ended, and any unfinished upload has failed. Sign in, and add the missing photos again.";
 
 const users = new UserManager({
   authority: issuer,
@@ -22,6 +25,10 @@ export const auth: Auth = {
   asksForName: false,
 
   async restore() {
+    if (sessionStorage.getItem(ENDED_KEY) !== null) {
+      sessionStorage.removeItem(ENDED_KEY);
+      throw new Error(ENDED_MESSAGE);
+    }
     const url = new URL(location.href);
     const isAnswer = url.searchParams.has("code") || url.searchParams.has("error");
     if (isAnswer && url.searchParams.has("state")) {
@@ -36,7 +43,10 @@ export const auth: Auth = {
   signIn() {
     // The provider's own session outlasts a sign-out here, and would let the next person in as the previous one.
     const hasSignedOut = localStorage.getItem(SIGNED_OUT_KEY) !== null;
-    return users.signinRedirect(hasSignedOut ? { prompt: "login" } : {});
+    // OpenID Connect lets a provider ignore `offline_access` unless the request also asks for consent.
+    const asksForConsent = scope.split(" ").includes("offline_access");
+    const prompt = [hasSignedOut && "login", asksForConsent && "consent"].filter(Boolean).join(" ");
+    return users.signinRedirect(prompt ? { prompt } : {});
   },
 
   async signOut() {
@@ -78,6 +88,7 @@ async function renew(user: User): Promise<User> {
     if (!(error instanceof ErrorResponse)) throw error;
   }
   await users.removeUser();
+  sessionStorage.setItem(ENDED_KEY, "true");
   location.reload();
-  throw new Error("Your session has ended. Sign in again.");
+  throw new Error(ENDED_MESSAGE);
 }

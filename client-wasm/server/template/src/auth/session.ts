@@ -12,7 +12,7 @@ export interface Session {
 export interface Auth {
   /** Whether `signIn` takes a name from the app's own form. */
   readonly asksForName: boolean;
-  /** Finds the signed-in user when the page loads. */
+  /** Finds the signed-in user when the page loads. The sign-in page shows the message of a rejection. */
   restore(): Promise<Session | undefined>;
   /** Signs in, and loads the page again. */
   signIn(name: string): Promise<void>;
