@@ -1,7 +1,9 @@
 // What `create` and `npm run deploy` refuse, and that a refusal changes nothing.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, request as forward } from "node:http";
 import { join } from "node:path";
 import { test } from "node:test";
 
@@ -55,6 +57,8 @@ test("a deploy with a mistake names it, and changes nothing", async (t) => {
     { settings: { endpoint: "", clientId: 7 }, error: /"endpoint" needs a value.*"clientId" needs a value/s },
     { settings: { adminKey: "secret" }, error: /"adminKey" is not a setting/ },
     { settings: { endpoint: `${app.node.url}/o` }, error: /without a path/ },
+    { settings: { cliEndpoint: "http://store.localhost:8081" }, error: /"cliEndpoint" must be an https URL/ },
+    { settings: { endpoint: closedUrl, cliEndpoint: app.node.url }, error: /ECONNREFUSED.*Check "endpoint"/ },
     { settings: { domain: "https://app.localhost" }, error: /must be a host name/ },
     { settings: { siteBucket: "my-app" }, error: /must differ from "bucket"/ },
     { settings: { siteBucket: "Site" }, error: /a bucket name may contain only/ },
@@ -64,7 +68,7 @@ test("a deploy with a mistake names it, and changes nothing", async (t) => {
     { settings: { issuer: `${app.issuer}/` }, error: /calls itself/ },
     { settings: { adminKeyFile: "absent.key" }, error: /"adminKeyFile".*ENOENT/ },
     { file: "deploy.json", content: "{", error: /deploy\.json cannot be read/ },
-    { file: "admin.key", content: "wrong", error: /unauthenticated/ },
+    { file: "admin.key", content: "wrong", error: /unauthenticated(?!.*cliEndpoint)/s },
     { file: "admin.key", content: await app.node.cli.run("key", "create", "data"), error: /not an admin key/ },
     { file: "rules.toml", content: "\n", error: /rules\.toml is empty/ },
     { file: "rules.toml", content: `${USER_RULES}quotta = 1\n`, error: / rules\.toml: .*line 4.*quotta/s },
@@ -165,6 +169,24 @@ test("a deploy may redirect its start page, but reports no success if the domain
   const result = await app.deploy();
   assertFails(result, /does not serve the new page \(status 302, to https:.*public\/_redirects.*not confirmed/s);
   assert.doesNotMatch(result.stdout, /The app is live/);
+});
+
+test("a deploy through a proxy without gRPC names cliEndpoint, and works with it", async (t) => {
+  const scope = Scope.of(t);
+  const app = await App.prepare(scope);
+  const proxy = createServer((request, response) => {
+    const { url: path, method, headers } = request;
+    const upstream = forward(app.node.url, { path, method, headers }, (answer) => answer.pipe(response.writeHead(answer.statusCode, answer.headers)));
+    request.pipe(upstream.on("error", () => response.destroy()));
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  scope.defer(() => proxy.close().closeAllConnections());
+  const { port } = proxy.address();
+
+  app.configure({ endpoint: `http://127.0.0.1:${port}` });
+  assertRefused(await app.deploy(), /set "cliEndpoint" in deploy\.json/);
+  app.configure({ cliEndpoint: app.node.url });
+  assert.match(outputOf(await app.deploy()), new RegExp(`The app is live at http://app\\.localhost:${port}/`));
 });
 
 function assertRefused(result, error) {

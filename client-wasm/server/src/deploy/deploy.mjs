@@ -6,7 +6,7 @@ import { RulesError, readRules } from "../rules-file.mjs";
 import { readAdminKey } from "./admin-key.mjs";
 import { buildApp } from "./build.mjs";
 import { checkIssuer, makePlan } from "./plan.mjs";
-import { checkDomain, checkProvider, checkSite } from "./probes.mjs";
+import { checkDomain, checkEndpoint, checkProvider, checkSite } from "./probes.mjs";
 import { RULES_FILE, Server } from "./server.mjs";
 import { readSettings, SETTINGS_FILE, siteUrl } from "./settings.mjs";
 
@@ -43,6 +43,8 @@ async function prepare({ overwrites }) {
   if (rules instanceof RulesError) throw rules;
   const server = new Server(findBinary(), settings);
   await server.checkAccess();
+  // Without `cliEndpoint`, the access check has already reached the endpoint.
+  if (settings.cliEndpoint) await checkEndpoint(settings);
   await checkProvider(settings);
   await checkDomain(settings);
   const index = buildApp(adminKey);

@@ -1,4 +1,4 @@
-// Checks from outside what a visitor's browser will need: the identity provider, the domain and the live site.
+// Checks from outside what a visitor's browser will need: the endpoint, the identity provider, the domain and the live site.
 
 import { lookup } from "node:dns/promises";
 import { once } from "node:events";
@@ -25,6 +25,17 @@ const CERTIFICATE_POLL_MS = 1000;
 const OTHER_FILES_MAX = 20;
 /** Node.js's codes for a handshake that fails, as one does while the server has no certificate for the name. */
 const HANDSHAKE_ERROR = /^(EPROTO|ECONNRESET|ERR_TLS_|ERR_SSL_)/;
+
+/** Throws unless a node answers at the endpoint that the app calls. @param {Settings} settings */
+export async function checkEndpoint(settings) {
+  const url = new URL("/readyz", settings.endpoint);
+  try {
+    const { status } = await download(url, settings);
+    if (status !== 200) throw new Error(`status ${status}`);
+  } catch (cause) {
+    throw new Error(`cannot read the server's ${url} (${reasonOf(cause)}). Check "endpoint" in ${SETTINGS_FILE}.`, { cause });
+  }
+}
 
 /** Throws unless the provider's discovery document offers what the app uses. @param {Settings} settings */
 export async function checkProvider(settings) {

@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 
 import { environment } from "../local-store.mjs";
 import { BUILD_FOLDER } from "./build.mjs";
-import { tokenAudience } from "./settings.mjs";
+import { SETTINGS_FILE, tokenAudience } from "./settings.mjs";
 
 /** @import { Settings } from "./settings.mjs" */
 
@@ -22,24 +22,32 @@ export const RULES_FILE = "rules.toml";
 export const ISSUER_NAME = "default";
 /** A dry run lists each of a site's up to 100,000 files. */
 const OUTPUT_BYTES_MAX = 128 << 20;
+/** The errors of a command that has reached a node, which rule out a wrong port. */
+const REFUSED_BY_NODE = /\b(unauthenticated|forbidden|invalid):/;
 
 export class Server {
   #binary;
   #settings;
+  #endpoint;
 
   /** @param {string} binary @param {Settings} settings */
   constructor(binary, settings) {
     this.#binary = binary;
     this.#settings = settings;
+    this.#endpoint = settings.cliEndpoint ?? settings.endpoint;
   }
 
   /** Throws unless the server is secured and the key is an administrator's. */
   async checkAccess() {
-    const { endpoint, bucket, adminKeyFile } = this.#settings;
+    const { bucket, adminKeyFile } = this.#settings;
     /** @type {{ kind: string, enforced: boolean }} */
-    const caller = await this.#json(["whoami", "--json", "--", bucket]);
-    if (!caller.enforced) throw new Error(`${endpoint} has no authentication, and would ignore the rules. Secure it first.`);
-    if (caller.kind !== "admin") throw new Error(`${adminKeyFile} is not an admin key of ${endpoint}`);
+    const caller = await this.#json(["whoami", "--json", "--", bucket]).catch((cause) => {
+      if (REFUSED_BY_NODE.test(cause.message)) throw cause;
+      const advice = `The commands need gRPC. If a proxy serves gRPC on another port, set "cliEndpoint" in ${SETTINGS_FILE} to that URL.`;
+      throw new Error(`${cause.message}\n${advice}`, { cause });
+    });
+    if (!caller.enforced) throw new Error(`${this.#endpoint} has no authentication, and would ignore the rules. Secure it first.`);
+    if (caller.kind !== "admin") throw new Error(`${adminKeyFile} is not an admin key of ${this.#endpoint}`);
   }
 
   /** @returns {Promise<Bucket[]>} */
@@ -91,10 +99,10 @@ export class Server {
 
   /** @param {string[]} args @returns {Promise<Output>} */
   async #run(args) {
-    const { endpoint, adminKeyFile, caFile } = this.#settings;
+    const { adminKeyFile, caFile } = this.#settings;
     const env = {
       ...environment(),
-      HOLDFAST_ENDPOINT: endpoint,
+      HOLDFAST_ENDPOINT: this.#endpoint,
       HOLDFAST_TOKEN_FILE: adminKeyFile,
       ...(caFile && { HOLDFAST_CA: caFile }),
     };
@@ -104,7 +112,7 @@ export class Server {
       const { stderr, message } = /** @type {Error & Partial<Output>} */ (cause);
       const command = args.slice(0, 2).filter((word) => !word.startsWith("-")).join(" ");
       const reason = stderr?.trim().replace(/^error: /m, "") || message;
-      throw new Error(`\`holdfast ${command}\` failed for ${endpoint}: ${reason}`, { cause });
+      throw new Error(`\`holdfast ${command}\` failed for ${this.#endpoint}: ${reason}`, { cause });
     }
   }
 }

@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 /**
  * @typedef {object} Settings
  * @property {string} endpoint The server's origin.
+ * @property {string} [cliEndpoint] The origin for the binary's commands, if a proxy serves gRPC apart from `endpoint`.
  * @property {string} domain The site's host name.
  * @property {string} issuer Exactly the tokens' `iss`.
  * @property {string} clientId
@@ -20,10 +21,12 @@ export const SETTINGS_FILE = "deploy.json";
 
 const HOST_NAME = /^([a-z\d]([a-z\d-]*[a-z\d])?\.)+[a-z]([a-z\d-]*[a-z\d])?$/;
 const LOOPBACK_HOST = /^(127\.0\.0\.1|\[::1\]|localhost)$/;
+const OPTIONAL = ["cliEndpoint", "caFile"];
 
 /** @type {Record<keyof Settings, string>} */
 const EXAMPLES = {
   endpoint: "https://store.example.com",
+  cliEndpoint: "https://store.example.com:8081",
   domain: "app.example.com",
   issuer: "https://login.example.com",
   clientId: "my-app",
@@ -82,7 +85,7 @@ function fieldProblems(fields) {
   const problems = unknown.map((name) => `${JSON.stringify(name)} is not a setting`);
   for (const [name, example] of Object.entries(EXAMPLES)) {
     const value = fields[name];
-    if (name === "caFile" && value === undefined) continue;
+    if (OPTIONAL.includes(name) && value === undefined) continue;
     if (name === "audience" && value === "") continue;
     if (typeof value !== "string" || value === "") problems.push(`"${name}" needs a value, such as "${example}"`);
     else if (value !== value.trim()) problems.push(`"${name}" begins or ends with white space`);
@@ -91,18 +94,29 @@ function fieldProblems(fields) {
 }
 
 /** @param {Settings} settings */
-function valueProblems({ endpoint, domain, issuer, scope, bucket, siteBucket }) {
+function valueProblems({ endpoint, cliEndpoint, domain, issuer, scope, bucket, siteBucket }) {
   const problems = [];
-  if (!isSecureUrl(endpoint) || new URL(endpoint).href !== `${new URL(endpoint).origin}/`) {
-    problems.push(`"endpoint" must be an https URL without a path, such as "${EXAMPLES.endpoint}"; http works only on loopback`);
+  if (!isSecureOrigin(endpoint)) {
+    problems.push(originProblem("endpoint"));
   } else if (new URL(endpoint).hostname === domain) {
     problems.push(`"domain" must differ from the endpoint's name, because a site's domain serves nothing else`);
   }
+  if (cliEndpoint !== undefined && !isSecureOrigin(cliEndpoint)) problems.push(originProblem("cliEndpoint"));
   if (!HOST_NAME.test(domain)) problems.push(`"domain" must be a host name in lower case, such as "${EXAMPLES.domain}"`);
   if (!isSecureUrl(issuer)) problems.push(`"issuer" must be an https URL, such as "${EXAMPLES.issuer}"; http works only on loopback`);
   if (!scope.split(" ").includes("openid")) problems.push(`"scope" must include openid`);
   if (bucket === siteBucket) problems.push(`"siteBucket" must differ from "bucket", because a site's bucket is public`);
   return problems;
+}
+
+/** @param {"endpoint" | "cliEndpoint"} name */
+function originProblem(name) {
+  return `"${name}" must be an https URL without a path, such as "${EXAMPLES[name]}"; http works only on loopback`;
+}
+
+/** @param {string} text */
+function isSecureOrigin(text) {
+  return isSecureUrl(text) && new URL(text).href === `${new URL(text).origin}/`;
 }
 
 /** Whether tokens may travel to this URL. @param {string} text */
