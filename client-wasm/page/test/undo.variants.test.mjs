@@ -77,4 +77,29 @@ test("an undo reports no success for a version that it did not bring back", asyn
     await tab.click("Undo");
     await page.getByRole("alert").getByText("1 file could not be restored: the version of that time is no longer kept").waitFor();
   });
+
+  await tab.step("History neither restores nor purges a write that has taken over the id null", async () => {
+    /** @param {string} body */
+    async function replaceNullVersion(body) {
+      await store.buckets.configure("docs", 'versioning = "suspended"');
+      await store.put("reused", body);
+      await store.buckets.configure("docs", 'versioning = "enabled"');
+      await store.delete("reused");
+    }
+    await replaceNullVersion("mine");
+    await page.goto(`${url}#/trash/docs?prefix=reused`);
+    await tab.click("History of reused");
+    await tab.sees("4 B");
+    await replaceNullVersion("theirs");
+    await tab.click("Restore");
+    await tab.sees("A later write has replaced this version");
+    await tab.sees("6 B");
+    assert(!(await liveKeys()).includes("reused"));
+
+    await page.getByRole("listitem").filter({ hasText: "6 B" }).getByRole("button", { name: "Purge this version" }).click();
+    await replaceNullVersion("third");
+    await tab.click("Purge");
+    await tab.sees("A later write has replaced this version");
+    assert.equal(await (await store.versions.get("reused", "null")).text(), "third");
+  });
 });

@@ -10,6 +10,7 @@ import { formatTime } from "../ui/format.js";
 import { Facts } from "../ui/layout.js";
 import { purgeKeys } from "./bulk.js";
 import { activeRetention, BypassCheckbox, LockBadges, useHasLock } from "./locks.js";
+import { checkIdNotReused } from "./reused-id.js";
 
 interface Props {
   store: Store;
@@ -21,12 +22,16 @@ export function PurgeVersionDialog({ store, version, onChanged, onClose }: Props
   const { role } = useSession();
   const [bypassGovernance, setBypass] = useState(false);
   const { key, versionId, current, deleteMarker, lost, modified } = version;
+  const purge = async (signal: AbortSignal) => {
+    await checkIdNotReused(store, version);
+    await store.versions.purge(key, versionId, { signal, bypassGovernance });
+  };
   return (
     <ActionDialog
       title={deleteMarker ? "Purge this delete marker?" : "Purge this version?"}
       confirm="Purge"
       tone="danger"
-      action={(signal) => store.versions.purge(key, versionId, { signal, bypassGovernance }).finally(onChanged)}
+      action={(signal) => purge(signal).finally(onChanged)}
       onClose={onClose}
     >
       <Facts facts={{ File: key, Version: versionId, Written: lost ? undefined : formatTime(modified) }} />

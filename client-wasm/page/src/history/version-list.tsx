@@ -13,6 +13,7 @@ import { Badge, ErrorNotice, Loaded } from "../ui/states.js";
 import { firstItems } from "./first-items.js";
 import { LockBadges, LockDialog, useHasLock } from "./locks.js";
 import { PurgeVersionDialog } from "./purge-dialogs.js";
+import { checkIdNotReused } from "./reused-id.js";
 import { VersionPreview } from "./version-preview.js";
 import { NoVersions } from "./versioning.js";
 
@@ -87,10 +88,12 @@ function VersionRow({ store, version, newest, onChanged, children }: RowProps) {
   const [isPreviewed, setPreviewed] = useState(false);
   const download = useMutation({ mutationFn: (readable: ObjectVersion) => saveVersion(store, readable) });
   const restore = useMutation({
-    mutationFn: () =>
-      store.versions
+    mutationFn: async () => {
+      await checkIdNotReused(store, version);
+      await store.versions
         .restore(version.key, version.versionId, { ifMatch: newest.deleteMarker ? null : newest.version })
-        .catch(onConflict("The file has just changed. Check the list, and try again.")),
+        .catch(onConflict("The file has just changed. Check the list, and try again."));
+    },
     onSettled: onChanged,
   });
   return (
