@@ -35,12 +35,13 @@ export function stageLauncher(folder) {
  * @param {string} binary
  */
 export function stageBinary(folder, binary) {
-  const { version, license } = manifestOf(LAUNCHER);
+  const { version, license, repository } = manifestOf(LAUNCHER);
   const manifest = {
     name: platformPackage(),
     version,
     description: `The ${process.platform}-${process.arch} binary of holdfast-server`,
     license,
+    repository,
     os: [process.platform],
     cpu: [process.arch],
     ...(process.platform === "linux" && { libc: ["glibc"] }),

@@ -161,6 +161,17 @@ test("a deploy shows the warnings of its rules, and advice that works for a chan
   assert.match(await app.node.cli.run("bucket", "show", "my-app-site"), /new\.localhost.*app\.localhost/s);
 });
 
+test("a moved app is advised to keep its bucket, with or without a changed rule", async (t) => {
+  const app = await App.prepare(Scope.of(t));
+  outputOf(await app.deploy());
+  const advice = /moved from app\.localhost to new\.localhost, keep "my-app".*--overwrite\n.*different app, choose other bucket names/;
+  app.configure({ domain: "new.localhost" });
+  assertRefused(await app.deploy(), advice);
+  app.write("rules.toml", `${app.read("rules.toml")}${PUBLIC_RULE}`);
+  assertRefused(await app.deploy(), advice);
+  assert.match(outputOf(await app.deploy("--overwrite")), /The app is live at http:\/\/new\.localhost/);
+});
+
 test("a deploy may redirect its start page, but reports no success if the domain serves none of its files", async (t) => {
   const app = await App.prepare(Scope.of(t));
   app.write("public/_redirects", "/ /photos 302!\n");

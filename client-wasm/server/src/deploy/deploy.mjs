@@ -52,13 +52,25 @@ async function prepare({ overwrites }) {
   const plan = await makePlan(server, settings, rules.toString());
   console.log(`\n${plan.description}\n`);
   if (plan.conflicts.length > 0 && !overwrites) {
-    throw new Error(
-      `${plan.conflicts.join(", and ")}.\n` +
-        `Choose other bucket names in ${SETTINGS_FILE}, or make the changes above anyway: npm run deploy -- --overwrite`,
-    );
+    throw new Error(`${plan.conflicts.join(", and ")}.\n${conflictAdvice(plan, settings)}`);
   }
   for (const conflict of plan.conflicts) console.error(`warning: ${conflict}`);
   return { settings, server, plan, index };
+}
+
+/** An app that changes its `bucket` loses sight of its users' files, so the advice says when to keep it. @param {Plan} plan @param {Settings} settings */
+function conflictAdvice({ formerDomain }, { domain, bucket }) {
+  const command = "npm run deploy -- --overwrite";
+  if (formerDomain) {
+    return (
+      `If this app has moved from ${formerDomain} to ${domain}, keep "${bucket}", which holds its users' files, and run: ${command}\n` +
+      `If it is a different app, choose other bucket names in ${SETTINGS_FILE}.`
+    );
+  }
+  return (
+    `If these buckets are this app's, make the changes above anyway: ${command}\n` +
+    `Otherwise, choose other bucket names in ${SETTINGS_FILE}. No files move to a new bucket.`
+  );
 }
 
 /** The site comes last, so that a new page never meets the old rules. @param {Deployment} deployment */

@@ -3,7 +3,7 @@
 import { BUILD_FOLDER } from "./build.mjs";
 import { ISSUER_NAME, RULES_FILE } from "./server.mjs";
 import { SETTINGS_FILE, siteUrl, tokenAudience } from "./settings.mjs";
-import { signerOf, signRules, unsigned } from "./signature.mjs";
+import { lastDomainOf, signerOf, signRules, unsigned } from "./signature.mjs";
 
 /** @import { Bucket, Issuer, Output, Review, Server } from "./server.mjs" */
 /** @import { Settings } from "./settings.mjs" */
@@ -15,6 +15,7 @@ import { signerOf, signRules, unsigned } from "./signature.mjs";
  * @property {boolean} setsRules
  * @property {boolean} isNewDomain
  * @property {string[]} conflicts The settings of others that the deploy would replace.
+ * @property {string | undefined} formerDomain The domain from which the app may have moved.
  * @property {string} description
  */
 
@@ -61,7 +62,8 @@ export async function makePlan(server, settings, rules) {
       ...(publishing.length === 0 ? [`nothing new in "${settings.bucket}"`] : []),
     ]),
   ].join("\n");
-  return { addsIssuer: !issuer, config, setsRules: files?.config !== config, isNewDomain, conflicts, description };
+  const formerDomain = formerDomainOf({ files, site, domain: settings.domain });
+  return { addsIssuer: !issuer, config, setsRules: files?.config !== config, isNewDomain, conflicts, formerDomain, description };
 }
 
 /**
@@ -108,6 +110,17 @@ function isSharedWithOtherApp({ config }, { buckets, settings, rules }) {
   const signer = signerOf(config);
   if (signer === undefined || unsigned(config) !== rules) return false;
   return buckets.some((other) => other.name !== settings.siteBucket && servesDomain(other, signer));
+}
+
+/**
+ * The other domain that last deployed to the files' bucket. Undefined if the site's bucket belongs to neither domain, which no move explains.
+ * @param {{ files: Bucket | undefined, site: Bucket | undefined, domain: string }} app
+ */
+function formerDomainOf({ files, site, domain }) {
+  const former = files && lastDomainOf(files.config);
+  if (former === undefined || former === domain) return undefined;
+  const isForeignSite = site && !servesDomain(site, former) && !servesDomain(site, domain);
+  return isForeignSite ? undefined : former;
 }
 
 /** @param {Bucket} bucket @param {Settings} settings @param {string} rules */

@@ -15,6 +15,11 @@ export function unsigned(config) {
   return SIGNED.exec(config)?.groups?.rules ?? config;
 }
 
+/** The domain in a deploy's comment, even if the settings above it were edited since. @param {string} config */
+export function lastDomainOf(config) {
+  return SIGNED.exec(config)?.groups?.domain;
+}
+
 /** The domain whose deploy wrote these settings. Undefined if none did, or if they were edited since. @param {string} config */
 export function signerOf(config) {
   const { rules, domain } = SIGNED.exec(config)?.groups ?? {};
