@@ -1,10 +1,15 @@
-# Builds the packages for each platform. A tag `v<version>` also drafts a GitHub release. Nothing goes to a registry.
+# Builds the packages for each platform. A pushed tag `v<version>` also drafts a GitHub release, and publishes to each registry that
+# has credentials. A manual run is a dry run, even on a tag. CONTRIBUTING.md lists the secrets and variables.
 name: Release
 
 on:
   push:
     tags: ["v*"]
   workflow_dispatch:
+
+# An OCI registry lets a tag be overwritten, so no second run may come between a look-up and its push.
+concurrency:
+  group: release-${{ github.event_name }}-${{ github.ref }}
 
 permissions:
   contents: read
@@ -46,6 +51,8 @@ jobs:
       - name: Install the tools that assemble the image
         if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install -y debian-archive-keyring mmdebstrap podman uidmap
+      - name: Name this repository in the npm packages
+        run: node xtask/publish/name-repository.mjs client-wasm/js/package.json client-wasm/server/package.json
       - run: cargo xtask dist
       - name: Install the packages, and do a put and a get
         run: node tests/install/run.mjs ${{ matrix.routes }}
@@ -59,18 +66,61 @@ jobs:
           if-no-files-found: error
 
   release:
-    if: github.ref_type == 'tag'
+    if: github.event_name == 'push'
     needs: build
     runs-on: ubuntu-24.04
+    timeout-minutes: 30
     permissions:
       contents: write
     steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
       - uses: actions/download-artifact@v5
         with:
+          path: packages
           merge-multiple: true
-      - run: sha256sum holdfast* > SHA256SUMS
       - name: Draft the release
+        working-directory: packages
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
-        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes holdfast* SHA256SUMS
+        run: |
+          sha256sum holdfast* > SHA256SUMS
+          ../xtask/publish/draft-release "$GITHUB_REF_NAME" holdfast* SHA256SUMS
+
+  registries:
+    name: registries (results in the summary)
+    # After the draft, which refuses another build of the same tag. A manual run has no draft.
+    needs: [build, release]
+    if: ${{ !cancelled() && needs.build.result == 'success' && (needs.release.result == 'success' || github.event_name != 'push') }}
+    # The runner's image has skopeo and Helm. Nothing is installed in the job that holds the credentials.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    env:
+      NPM_REGISTRY: ${{ vars.NPM_REGISTRY }}
+      IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
+      IMAGE_USERNAME: ${{ vars.IMAGE_USERNAME }}
+      CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
+      CHART_USERNAME: ${{ vars.CHART_USERNAME }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - uses: actions/download-artifact@v5
+        with:
+          path: packages
+          merge-multiple: true
+      - name: Dry run
+        if: github.event_name != 'push'
+        run: node xtask/publish/main.mjs --packages packages
+      - name: Publish or skip each artifact
+        if: github.event_name == 'push'
+        env:
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+          IMAGE_PASSWORD: ${{ secrets.IMAGE_PASSWORD }}
+          CHART_PASSWORD: ${{ secrets.CHART_PASSWORD }}
+        run: node xtask/publish/main.mjs --packages packages --publish
