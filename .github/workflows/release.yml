@@ -29,8 +29,8 @@ jobs:
       matrix:
         include:
           # A binary needs at least its builder's glibc. Ubuntu 22.04 has 2.35, which also suits Debian 12.
-          - { platform: linux-x64, runner: ubuntu-22.04, routes: archive deb image node }
-          - { platform: linux-arm64, runner: ubuntu-22.04-arm, routes: archive deb image node }
+          - { platform: linux-x64, runner: ubuntu-22.04, routes: archive deb node }
+          - { platform: linux-arm64, runner: ubuntu-22.04-arm, routes: archive deb node }
           - { platform: darwin-x64, runner: macos-15-intel, routes: archive node }
           - { platform: darwin-arm64, runner: macos-15, routes: archive node }
     steps:
@@ -56,6 +56,12 @@ jobs:
       - run: cargo xtask dist
       - name: Install the packages, and do a put and a get
         run: node tests/install/run.mjs ${{ matrix.routes }}
+      - name: Run the images, which needs root
+        if: matrix.platform == 'linux-x64'
+        run: sudo env "PATH=$PATH" node tests/install/run.mjs image
+      - name: Run the image, without the checks that need Chromium
+        if: matrix.platform == 'linux-arm64'
+        run: sudo tests/install/image.sh target/packages/*.oci.tar
       - name: Keep one copy of the platform-independent tarballs
         if: matrix.platform != 'linux-x64'
         run: rm target/packages/holdfast-[0-9]*.tgz target/packages/holdfast-server-[0-9]*.tgz
