@@ -34,7 +34,7 @@ export function Trash({ library }: { library: Library }) {
     return listing && { listing, ...await listBuriedDeletions(store, root, { limit: VERSIONS_MAX, signal }) };
   }, [store, root, listing]));
   const buried = search.value?.listing === listing ? search.value : undefined;
-  const items = useMemo(() => trashItems(root, withoutRepeats([...listing?.deletions ?? [], ...buried?.deletions ?? []])), [root, listing, buried]);
+  const items = useMemo(() => trashItems(withoutRepeats([...listing?.deletions ?? [], ...buried?.deletions ?? []])), [listing, buried]);
   const isBusy = isChanging || listing?.endedCount !== endedCount;
   const perform = usePerform();
   const ask = useAsk();
@@ -111,11 +111,11 @@ function Details({ library, item }: { library: Library; item: TrashItem }) {
 }
 
 /** Lists a folder again, for when the page shows only a part of it. */
-async function completed({ store, root }: Library, item: TrashItem): Promise<TrashItem> {
+async function completed({ store }: Library, item: TrashItem): Promise<TrashItem> {
   const { key } = item.head;
   if (!isFolder(key)) return item;
   const lists = await Promise.all([listLastDeletions(store, key), listBuriedDeletions(store, key)]);
-  const items = trashItems(root, withoutRepeats(lists.flatMap(({ deletions }) => deletions)));
+  const items = trashItems(withoutRepeats(lists.flatMap(({ deletions }) => deletions)));
   return items.find(({ head }) => idOf(head) === idOf(item.head)) ?? item;
 }
 

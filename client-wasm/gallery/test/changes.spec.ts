@@ -113,8 +113,8 @@ describe("changes in the drive", { timeout: 600_000 }, () => {
 
   test("a file that was deleted before its folder is an item of its own in the trash", () => {
     const minutes = { "me/Trip/": 5, "me/Trip/Old/": 2, "me/Trip/Old/a": 2, "me/Trip/b": 1, "me/Trip/c": 5, "me/Trips": 6 };
-    const entries = Object.entries(minutes).map(([key, minute]) => ({ key, deleted: new Date(minute * 60_000) }));
-    const items = trashItems("me/", entries).map((item) => item.entries.map(({ key }) => key));
+    const entries = Object.entries(minutes).map(([key, minute]) => ({ key, modified: new Date(0), deleted: new Date(minute * 60_000) }));
+    const items = trashItems(entries).map((item) => item.entries.map(({ key }) => key));
     assert.deepEqual(items, [["me/Trips"], ["me/Trip/", "me/Trip/c"], ["me/Trip/Old/", "me/Trip/Old/a"], ["me/Trip/b"]]);
   });
 

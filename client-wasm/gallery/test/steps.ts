@@ -13,6 +13,12 @@ export function act(page: Page, name: string): Promise<void> {
   return button(page.getByLabel("Selection", { exact: true }), name).click();
 }
 
+export async function renameSelection(page: Page, name: string): Promise<void> {
+  await act(page, "Rename");
+  await page.getByRole("textbox", { name: "Name" }).fill(name);
+  await button(page, "Save").click();
+}
+
 /** Moves the selection. `steps` are the buttons that lead to the destination. */
 export async function moveTo(page: Page, ...steps: string[]): Promise<void> {
   await act(page, "Move");

@@ -5,18 +5,13 @@ import { describe, test } from "node:test";
 
 import type { Locator, Page } from "playwright-core";
 
+import { trashItems } from "../src/trash-items.js";
 import { answer, button, go, screenshot, select, shows, told } from "./browser.js";
 import { DriveFixture } from "./drive-fixture.js";
-import { act, shareSelection, trashShows } from "./steps.js";
+import { act, renameSelection, shareSelection, trashShows } from "./steps.js";
 
 function row(page: Page, text: string): Locator {
   return page.locator("#trash li", { hasText: text });
-}
-
-async function renameSelection(page: Page, name: string): Promise<void> {
-  await act(page, "Rename");
-  await page.getByRole("textbox", { name: "Name" }).fill(name);
-  await button(page, "Save").click();
 }
 
 describe("the trash after other changes", { timeout: 600_000 }, () => {
@@ -31,7 +26,7 @@ describe("the trash after other changes", { timeout: 600_000 }, () => {
     await page.getByRole("img", { name: "Loading" }).waitFor({ state: "detached" });
     await account.delete("late.txt");
     await button(page, "Empty trash").click();
-    await page.getByText("This deletes 1 file and 1 earlier version.").waitFor();
+    await page.getByText("This deletes 1 file and 1 earlier version: “seen.txt”.").waitFor();
     await account.put({ "seen.txt": "another file" });
     await account.delete("seen.txt");
     await answer(page, "Delete forever");
@@ -107,6 +102,62 @@ describe("the trash after other changes", { timeout: 600_000 }, () => {
     await button(page, "Restore").click();
     await told(page, "Restored “F”");
     assert.deepEqual(await account.read("F/a.txt", "F/b.txt", "G/a.txt"), ["a", "b", "new"]);
+  });
+
+  test("a file of a newer folder keeps its own row after that folder is renamed", async () => {
+    const { page, account } = await drive.signIn("student", { files: { "Docs/": "", "Docs/junk.txt": "junk" } });
+    await account.delete("Docs/", "Docs/junk.txt");
+    await account.put({ "Docs/": "", "Docs/thesis.txt": "precious" });
+    await account.delete("Docs/thesis.txt");
+    await page.reload();
+    await select(page, "Docs");
+    await renameSelection(page, "Work");
+    await told(page, "Renamed to “Work”.");
+    await go(page, "Trash");
+    await trashShows(page, ["thesis.txt", "Docs"]);
+    await button(page.locator("#trash li").last(), "Delete forever").click();
+    await shows(page, ["This deletes 1 file: “junk.txt”. It cannot be undone."], ".question p");
+    await answer(page, "Delete forever");
+    await trashShows(page, ["thesis.txt"]);
+  });
+
+  test("a file that was written after its folder's deletion keeps its own row", async () => {
+    const { page, account } = await drive.signIn("scholar", { files: { "F/": "", "F/junk.txt": "junk" } });
+    await account.delete("F/", "F/junk.txt");
+    await account.put({ "F/thesis.txt": "precious" });
+    await account.delete("F/thesis.txt");
+    await go(page, "Trash");
+    await trashShows(page, ["thesis.txt", "F"]);
+  });
+
+  test("a long deletion is one item, without an old file that was restored and deleted again afterwards", () => {
+    const seconds = { "F/": 100, "F/a": 104, "F/b": 108, "F/c": 112, "F/again": 130 };
+    const entries = Object.entries(seconds).map(([key, second]) => ({ key, modified: new Date(0), deleted: new Date(second * 1_000) }));
+    const items = trashItems(entries).map((item) => item.entries.map(({ key }) => key));
+    assert.deepEqual(items, [["F/again"], ["F/", "F/a", "F/b", "F/c"]]);
+  });
+
+  test("the question before a purge names the first files, and counts the rest", async () => {
+    const files = Object.fromEntries(["", ..."abcdefg"].map((name) => [`F/${name}`, name]));
+    const { page, account } = await drive.signIn("reader", { files });
+    await account.delete(...Object.keys(files));
+    await go(page, "Trash");
+    await button(page, "Delete forever").click();
+    assert.match(await page.locator(".question p").innerText(), /^This deletes 7 files: (“[a-g]”, ){4}“[a-g]” and 2 more\./);
+  });
+
+  test("undo after a purge says that the file is gone", async () => {
+    const { page } = await drive.signIn("slowpoke", { files: { "a.txt": "a" } });
+    await select(page, "a.txt");
+    await act(page, "Delete");
+    await told(page, "to the trash");
+    const other = (await drive.signIn("slowpoke")).page;
+    await go(other, "Trash");
+    await button(other, "Delete forever").click();
+    await answer(other, "Delete forever");
+    await told(other, "Deleted “a.txt” forever.");
+    await button(page, "Undo").click();
+    await shows(page, ["Could not restore “a.txt”: “a.txt” is no longer in the trash."], ".toast .grow");
   });
 
   test("undo does not bring back another file of the same name", async () => {

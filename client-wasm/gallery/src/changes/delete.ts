@@ -94,7 +94,8 @@ async function undelete(store: Store, path: string, hashes: ReadonlyMap<string, 
   const histories = await historiesOf(store, path);
   await forEachItem([...hashes], async ([key, hash]) => {
     const last = histories.get(key)?.find((version) => !version.deleteMarker);
-    if (last !== undefined && !last.current && last.hash !== hash) {
+    if (last === undefined) throw new Error(`“${nameOf(key)}” is no longer in the trash.`);
+    if (!last.current && last.hash !== hash) {
       throw new Error(`Another “${nameOf(key)}” was deleted since. Choose one in the trash.`);
     }
     await store.trash.undelete(key);

@@ -10,6 +10,9 @@ import { countText } from "../text.js";
 import type { TrashItem } from "../trash-items.js";
 import { forEachItem } from "./batch.js";
 
+/** The most files that the question names. More would push its buttons off a phone's screen. */
+const NAMES_MAX = 5;
+
 interface PurgeRequest {
   readonly store: Store;
   readonly items: readonly TrashItem[];
@@ -29,7 +32,8 @@ export async function purgeItems({ store, items, ask, title, success }: PurgeReq
       records.push(record);
     }
   });
-  if (!await ask({ title, text: `This deletes ${lossText(records)}. It cannot be undone.`, action: "Delete forever" })) return undefined;
+  const text = `This deletes ${lossText(records)}${namesText(records)}. It cannot be undone.`;
+  if (!await ask({ title, text, action: "Delete forever" })) return undefined;
 
   await forEachItem(records, async (record) => {
     const { key, versionId } = record.file;
@@ -51,6 +55,16 @@ function lossText(records: readonly DeletionRecord[]): string {
   if (files.length === 0) return countText(records.length, "empty folder");
   const earlierCount = files.reduce((sum, { earlier }) => sum + earlier.length, 0);
   return countText(files.length, "file") + (earlierCount > 0 ? ` and ${countText(earlierCount, "earlier version")}` : "");
+}
+
+/** Such as ": “a.txt”, “b.txt” and 3 more". The most recently deleted files come first. */
+function namesText(records: readonly DeletionRecord[]): string {
+  const files = records.map(({ file }) => file).filter(({ key }) => !isFolder(key));
+  if (files.length === 0) return "";
+  files.sort((a, b) => b.deleted.getTime() - a.deleted.getTime());
+  const names = files.slice(0, NAMES_MAX).map(({ key }) => `“${nameOf(key)}”`);
+  const restCount = files.length - names.length;
+  return `: ${names.join(", ")}${restCount > 0 ? ` and ${restCount.toLocaleString("en")} more` : ""}`;
 }
 
 function goneError(key: string): Error {
