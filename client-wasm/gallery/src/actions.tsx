@@ -87,7 +87,7 @@ function RenameDialog({ library, path, onMoved, onClose }: { library: Library; p
 
   async function rename(name: string): Promise<void> {
     const to = parentOf(path) + name + (isFolder(path) ? "/" : "");
-    const mover = await Mover.begin(library, [path], ask);
+    const mover = await Mover.begin({ library, moves: [{ from: path, to }], ask });
     try {
       if (!await mover.move({ from: path, to })) return;
       onMoved(to);

@@ -1,19 +1,21 @@
 /** The ways to add to a folder: pickers for files and folders, drops anywhere on the page, Uppy, and a new subfolder. */
 
-import type { Store } from "holdfast";
 import { useUploads } from "holdfast/react";
 import { FolderPlus, FolderUp, ListPlus, Upload } from "lucide-react";
 import { type ChangeEvent, lazy, Suspense, useCallback, useEffect, useRef, useState } from "react";
 
+import { mayTakeNames } from "./changes/sharing.js";
 import { IconButton, NameDialog } from "./controls.js";
 import { droppedTree, type FileTree, pickedTree } from "./file-tree.js";
+import type { Library } from "./library.js";
 import { usePerform } from "./notices.js";
+import { useAsk } from "./questions.js";
 import { uploadTree } from "./upload-tree.js";
 
 const UppyDialog = lazy(() => import("./uppy-dialog.js"));
 
 interface Props {
-  readonly store: Store;
+  readonly library: Library;
   readonly folder: string;
   /** The folder's name as the page shows it. */
   readonly name: string;
@@ -21,8 +23,9 @@ interface Props {
   readonly existing: ReadonlySet<string>;
 }
 
-export function AddFiles({ store, folder, name, existing }: Props) {
-  const { upload } = useUploads(store);
+export function AddFiles({ library, folder, name, existing }: Props) {
+  const { upload } = useUploads(library.store);
+  const ask = useAsk();
   const perform = usePerform();
   const filePicker = useRef<HTMLInputElement>(null);
   const folderPicker = useRef<HTMLInputElement>(null);
@@ -31,7 +34,7 @@ export function AddFiles({ store, folder, name, existing }: Props) {
   const isDragging = useDrops((transfer) => add(() => droppedTree(transfer)));
 
   function add(read: () => FileTree | Promise<FileTree>): void {
-    perform({ text: "Preparing the upload…", run: async () => uploadTree(await read(), { store, folder, existing, upload }) });
+    perform({ text: "Preparing the upload…", run: async () => uploadTree(await read(), { library, folder, existing, upload, ask }) });
   }
 
   function onPicked({ target }: ChangeEvent<HTMLInputElement>): void {
@@ -50,15 +53,19 @@ export function AddFiles({ store, folder, name, existing }: Props) {
       {/* React's types lack the attribute. */}
       <input id="pick-folder" ref={folderPicker} type="file" hidden {...{ webkitdirectory: "" }} onChange={onPicked} />
       {isDragging && dialog === undefined && <div className="drop-hint"><span><Upload /> Drop to upload to “{name}”</span></div>}
-      {dialog === "folder" && <NewFolderDialog store={store} parent={folder} onClose={close} />}
-      {dialog === "uppy" && <Suspense><UppyDialog store={store} folder={folder} onClose={close} /></Suspense>}
+      {dialog === "folder" && <NewFolderDialog library={library} parent={folder} onClose={close} />}
+      {dialog === "uppy" && <Suspense><UppyDialog library={library} folder={folder} onClose={close} /></Suspense>}
     </>
   );
 }
 
-export function NewFolderDialog({ store, parent, onCreated, onClose }: { store: Store; parent: string; onCreated?(folder: string): void; onClose(): void }) {
+export function NewFolderDialog({ library, parent, onCreated, onClose }: { library: Library; parent: string; onCreated?(folder: string): void; onClose(): void }) {
+  const ask = useAsk();
+
   async function create(name: string): Promise<void> {
-    const { key } = await store.put(`${parent}${name}/`, "", { ifNoneMatch: "*" });
+    const path = `${parent}${name}/`;
+    if (!await mayTakeNames({ library, paths: [path], ask })) return;
+    const { key } = await library.store.put(path, "", { ifNoneMatch: "*" });
     onCreated?.(key);
   }
   return <NameDialog title="New folder" onClose={onClose} onSave={create} />;

@@ -15,9 +15,11 @@ import { parentOf, trailOf } from "./paths.js";
 import { grantText } from "./text.js";
 import { Uploads } from "./uploads.js";
 import { useIsMounted } from "./use-async.js";
+import { useSubfolders } from "./use-subfolders.js";
 
 export function FolderView({ library, folder }: { library: Library; folder: string }) {
   const { objects, prefixes, status, error } = useListing(library.store, folder, { delimiter: "/" });
+  const folders = useSubfolders({ library, folder, prefixes });
   const isOffline = useConnection(library.store) === "offline";
   const [search, setSearch] = useState("");
   const isShown = useIsMounted();
@@ -44,12 +46,12 @@ export function FolderView({ library, folder }: { library: Library; folder: stri
           <Search size={18} />
           <input type="search" aria-label="Search" placeholder="Search" value={search} onChange={({ target }) => setSearch(target.value)} />
         </label>
-        {mayEdit(library) && <AddFiles store={library.store} folder={folder} name={folderName(library, folder)} existing={existing} />}
+        {mayEdit(library) && <AddFiles library={library} folder={folder} name={folderName(library, folder)} existing={existing} />}
       </div>
       {!isOffline && <Problem error={error} />}
       <Uploads store={library.store} />
       {search.trim() ? <Found library={library} folder={folder} name={search.trim()} /> : (
-        <Items library={library} folders={prefixes} files={files}>
+        <Items library={library} folders={folders} files={files}>
           {status !== "loading" && !error && (
             <Empty icon={FolderOpen} title="This folder is empty">{mayEdit(library) && "Use “Upload”, or drop files and folders on this page."}</Empty>
           )}

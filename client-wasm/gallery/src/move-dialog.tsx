@@ -11,6 +11,7 @@ import { folderName, type Library } from "./library.js";
 import { byName } from "./listing/order.js";
 import { commonFolder, isFolder, nameOf, parentOf, trailOf } from "./paths.js";
 import { itemsText } from "./text.js";
+import { useSubfolders } from "./use-subfolders.js";
 
 interface Props {
   readonly library: Library;
@@ -24,6 +25,7 @@ export function MoveDialog({ library, paths, onMove, onClose }: Props) {
   const [target, setTarget] = useState(() => commonFolder(paths));
   const [isCreating, setCreating] = useState(false);
   const { prefixes, status, error } = useListing(library.store, target, { delimiter: "/" });
+  const folders = useSubfolders({ library, folder: target, prefixes });
   const list = useRef<HTMLUListElement>(null);
   const isThereAlready = paths.every((path) => parentOf(path) === target);
 
@@ -48,7 +50,7 @@ export function MoveDialog({ library, paths, onMove, onClose }: Props) {
         ))}
       </div>
       <ul ref={list} aria-label="Destinations" tabIndex={-1}>
-        {[...prefixes].sort(byName).map((folder) => (
+        {[...folders].sort(byName).map((folder) => (
           <li key={folder}>
             {/* A folder cannot move into itself. */}
             <button type="button" disabled={paths.includes(folder)} onClick={() => open(folder)}>
@@ -56,7 +58,7 @@ export function MoveDialog({ library, paths, onMove, onClose }: Props) {
             </button>
           </li>
         ))}
-        {prefixes.length === 0 && <li className="none">{status === "loading" ? <Spinner /> : "No folders here"}</li>}
+        {folders.length === 0 && <li className="none">{status === "loading" ? <Spinner /> : "No folders here"}</li>}
       </ul>
       <Problem error={error} />
       <p>
@@ -68,7 +70,7 @@ export function MoveDialog({ library, paths, onMove, onClose }: Props) {
         <button type="button" className="aside" onClick={() => setCreating(true)}><FolderPlus size={18} /> New folder</button>
         <button type="button" className="primary" disabled={isThereAlready} onClick={onConfirm}>Move here</button>
       </footer>
-      {isCreating && <NewFolderDialog store={library.store} parent={target} onCreated={setTarget} onClose={() => setCreating(false)} />}
+      {isCreating && <NewFolderDialog library={library} parent={target} onCreated={setTarget} onClose={() => setCreating(false)} />}
     </Sheet>
   );
 }

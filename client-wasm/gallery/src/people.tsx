@@ -5,6 +5,7 @@ import { useGrants } from "holdfast/react";
 import { MailWarning } from "lucide-react";
 import { useCallback, useState } from "react";
 
+import { ensureMarker } from "./changes/sharing.js";
 import { CopyField, Problem } from "./controls.js";
 import type { Library } from "./library.js";
 import { covers, isFolder, nameOf } from "./paths.js";
@@ -42,7 +43,11 @@ export function People({ library: { store, root }, item }: { library: Library; i
     if (existing.length === 0) await create(item, { to, role });
     for (const { id } of existing) await changeRole(id, role);
   };
-  const add = () => (kind ? shareWith(kind.recipient(who.trim())) : invite(item, { role })).then(() => setWho(""));
+  const add = async () => {
+    await ensureMarker(store, path);
+    await (kind ? shareWith(kind.recipient(who.trim())) : invite(item, { role }));
+    setWho("");
+  };
 
   return (
     <div className="people">

@@ -4,6 +4,7 @@ import type { ObjectInfo } from "holdfast";
 import { useShareLinks } from "holdfast/react";
 import { useState } from "react";
 
+import { ensureMarker } from "./changes/sharing.js";
 import { CopyField, Problem } from "./controls.js";
 import type { Library } from "./library.js";
 import { covers, nameOf } from "./paths.js";
@@ -17,12 +18,17 @@ export function ShareLinks({ library: { store, root }, item }: { library: Librar
   const action = useAction();
   const options = { ...(expiresIn && { expiresIn }) };
 
+  async function linkFolder(folder: string): Promise<void> {
+    await ensureMarker(store, folder);
+    await createFolder(folder, { ...options, list: true });
+  }
+
   return (
     <div className="links">
       <p>Anyone with a link can open the originals, including a photo's location. A folder's link covers later uploads.</p>
       {item && (
         // A link to an object is pinned, so it never opens a later file of the same name.
-        <form className="row" onSubmit={action.submit(() => (typeof item === "string" ? createFolder(item, { ...options, list: true }) : create(item, options)))}>
+        <form className="row" onSubmit={action.submit(() => (typeof item === "string" ? linkFolder(item) : create(item, options)))}>
           <select className="grow" aria-label="Lifetime" value={expiresIn} onChange={({ target }) => setExpiresIn(target.value)}>
             <option value="">Until revoked</option>
             <option value="1d">For a day</option>

@@ -1,14 +1,17 @@
 /** Uploads files and folders into a folder. Nothing there is replaced: a name that is taken gets a number. */
 
-import type { PutOptions, Store } from "holdfast";
+import type { PutOptions } from "holdfast";
 import { describe } from "holdfast/preview";
 import type { UploadsState } from "holdfast/react";
 
 import { forEachPath, outcomeOf } from "./changes/batch.js";
+import { mayTakeNames } from "./changes/sharing.js";
 import { type FileTree, topOf } from "./file-tree.js";
 import { contentTypeOf } from "./kinds.js";
+import type { Library } from "./library.js";
 import type { Outcome } from "./notices.js";
 import { numberedPath } from "./paths.js";
+import type { Ask } from "./questions.js";
 
 /** The paths of running uploads, which no listing has yet. */
 const claimed = new Set<string>();
@@ -17,15 +20,17 @@ const claimed = new Set<string>();
 let preparing = new AbortController();
 
 export interface Destination {
-  readonly store: Store;
+  readonly library: Library;
   readonly folder: string;
   /** The files and folders that `folder` holds. */
   readonly existing: ReadonlySet<string>;
   readonly upload: UploadsState["upload"];
+  readonly ask: Ask;
 }
 
 /** Resolves once every upload has begun, with a message if a folder could not be created. The list of uploads shows the files' failures. */
-export async function uploadTree(tree: FileTree, { store, folder, existing, upload }: Destination): Promise<Outcome | undefined> {
+export async function uploadTree(tree: FileTree, { library, folder, existing, upload, ask }: Destination): Promise<Outcome | undefined> {
+  const { store } = library;
   const { signal } = preparing;
   const claims: string[] = [];
 
@@ -40,18 +45,22 @@ export async function uploadTree(tree: FileTree, { store, folder, existing, uplo
   const keyOf = (path: string): string => (topFolders.get(topOf(path)) ?? claim(path)) + path.slice(topOf(path).length);
   const files = tree.files.map(({ path, file }) => ({ key: keyOf(path), file }));
 
-  // An empty object under a folder's own key keeps the folder while it has no files, and stands for it in the trash.
-  const created = await forEachPath(tree.folders.map(keyOf), async (key) => signal.aborted || store.put(key, ""));
   const uploads: Promise<unknown>[] = [];
-  for (const { key, file } of files) {
-    const description = await descriptionOf(file);
-    if (signal.aborted) break;
-    uploads.push(upload(key, file, { ifNoneMatch: "*", ...description }));
+  try {
+    if (!await mayTakeNames({ library, paths: claims, ask })) return undefined;
+    // An empty object under a folder's own key keeps the folder while it has no files, and stands for it in the trash.
+    const created = await forEachPath(tree.folders.map(keyOf), async (key) => signal.aborted || store.put(key, ""));
+    for (const { key, file } of files) {
+      const description = await descriptionOf(file);
+      if (signal.aborted) break;
+      uploads.push(upload(key, file, { ifNoneMatch: "*", ...description }));
+    }
+    return created.failures.length > 0 ? outcomeOf({ ...created, done: [] }, { success: "", verb: "create" }) : undefined;
+  } finally {
+    void Promise.allSettled(uploads).then(() => {
+      for (const path of claims) claimed.delete(path);
+    });
   }
-  void Promise.allSettled(uploads).then(() => {
-    for (const path of claims) claimed.delete(path);
-  });
-  return created.failures.length > 0 ? outcomeOf({ ...created, done: [] }, { success: "", verb: "create" }) : undefined;
 }
 
 export function cancelPreparedUploads(): void {

@@ -6,33 +6,51 @@ import { renamePrefix } from "holdfast/folders";
 import { findRecord, hashesOf, historiesOf, purgeRecord } from "../deletions.js";
 import { folderName, isOwn, type Library } from "../library.js";
 import type { Outcome, Task } from "../notices.js";
-import { isFolder, nameOf, outermost, parentOf } from "../paths.js";
+import { covers, isFolder, nameOf, outermost, parentOf } from "../paths.js";
 import type { Ask } from "../questions.js";
 import { countText, errorText, itemsText } from "../text.js";
 import { forEachItem, forEachPath, outcomeOf } from "./batch.js";
-import { type Sharing, sharingOf, unshareFile } from "./sharing.js";
+import { type Sharing, sharedNameQuestion, sharedText, sharingOf, unshareFile } from "./sharing.js";
+
+interface Move {
+  readonly from: string;
+  readonly to: string;
+}
+
+interface MoverState {
+  readonly library: Library;
+  readonly ask: Ask;
+  /** The grants and links on the old paths and inside them. */
+  readonly sharing: readonly Sharing[];
+  /** The grants and links on the new paths and inside them. */
+  readonly targetSharing: readonly Sharing[];
+}
 
 /** Moves paths one by one, and collects what the user should know about their side effects. */
 export class Mover {
   readonly #library: Library;
   readonly #ask: Ask;
   readonly #sharing: readonly Sharing[];
+  readonly #targetSharing: readonly Sharing[];
   readonly #remarks = new Set<string>();
 
-  /** `paths` are all that will be moved. */
-  static async begin(library: Library, paths: readonly string[], ask: Ask): Promise<Mover> {
-    return new Mover(library, await sharingOf(library, paths), ask);
+  /** `moves` must hold every later argument of `move`. */
+  static async begin({ library, moves, ask }: { library: Library; moves: readonly Move[]; ask: Ask }): Promise<Mover> {
+    const sharing = await sharingOf(library, moves.map(({ from }) => from));
+    const targetSharing = await sharingOf(library, moves.map(({ to }) => to));
+    return new Mover({ library, ask, sharing, targetSharing });
   }
 
-  private constructor(library: Library, sharing: readonly Sharing[], ask: Ask) {
+  private constructor({ library, ask, sharing, targetSharing }: MoverState) {
     this.#library = library;
     this.#sharing = sharing;
+    this.#targetSharing = targetSharing;
     this.#ask = ask;
   }
 
-  /** Resolves to false if the user declines to merge two folders. A file never replaces another. */
-  async move({ from, to }: { from: string; to: string }): Promise<boolean> {
-    if (isFolder(from) && !await this.#mayMoveFolder(from, to)) return false;
+  /** Resolves to false if the user declines to merge two folders, or to use a shared name. A file never replaces another. */
+  async move({ from, to }: Move): Promise<boolean> {
+    if (!await this.#mayMove({ from, to })) return false;
     const originals = isOwn(this.#library) ? await currentVersionIds(this.#library.store, from) : new Map<string, string>();
     await (isFolder(from) ? this.#moveFolder(from, to) : this.#moveFile(from, to));
     if (originals.size > 0) {
@@ -57,15 +75,18 @@ export class Mover {
   }
 
   /** Merging also continues an interrupted move. */
-  async #mayMoveFolder(from: string, to: string): Promise<boolean> {
-    const { objects } = await this.#library.store.listPage(to, { pageSize: 1 });
-    if (objects.length === 0) return true;
+  async #mayMove({ from, to }: Move): Promise<boolean> {
+    const sharing = this.#targetSharing.filter(({ path }) => covers(to, path));
+    const isMerge = isFolder(to) && (await this.#library.store.listPage(to, { pageSize: 1 })).objects.length > 0;
+    if (!isMerge) return sharing.length === 0 || this.#ask(sharedNameQuestion(this.#library, sharing));
+
     await renamePrefix(this.#library.store, from, to, { dryRun: true }).catch((error: unknown) => {
       throw error instanceof ConditionFailedError ? mergeError(error, to) : error;
     });
+    const shared = sharing.length > 0 ? ` ${sharedText(this.#library, sharing)}` : "";
     return this.#ask({
       title: `Merge with “${nameOf(to)}”?`,
-      text: "A folder of this name exists. Everybody with access to it will see these files.",
+      text: `A folder of this name exists. Everybody with access to it will see these files.${shared}`,
       action: "Merge",
     });
   }
@@ -122,10 +143,11 @@ export function moveTask(request: MoveRequest): Task {
 }
 
 async function moveAll({ library, paths, target, ask, onMoved }: MoveRequest): Promise<Outcome | undefined> {
-  const mover = await Mover.begin(library, paths, ask);
+  const newPathOf = (from: string): string => target + from.slice(parentOf(from).length);
+  const mover = await Mover.begin({ library, moves: paths.map((from) => ({ from, to: newPathOf(from) })), ask });
   const moved: string[] = [];
   const { failures } = await forEachPath(paths, async (from) => {
-    const to = target + from.slice(parentOf(from).length);
+    const to = newPathOf(from);
     if (await mover.move({ from, to })) moved.push(to);
   });
   if (moved.length + failures.length === 0) return undefined;
