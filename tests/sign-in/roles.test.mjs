@@ -132,6 +132,27 @@ const SCENARIOS = {
     await site.setIssuer(...SET_APPS);
   },
 
+  async "whatever makes the issuer refuse a token ends what the token has signed"(site) {
+    const setStaff = (...options) => site.setIssuer("issuer", "set", "staff", "--url", LOGIN, ...options);
+    const role = "--admin=groups=ops";
+    await site.server.cli.run("bucket", "set", "photos", await site.server.cli.file(`${USER_RULES}issuer = "staff"\n`));
+    for (const { claims, before, after } of [
+      { claims: { azp: "wiki" }, before: ["--audience=console", "--audience=wiki"], after: ["--audience=wiki"] },
+      { claims: { azp: "wiki", groups: ["ops"] }, before: ["--audience=console", "--audience=wiki", role], after: ["--audience=wiki", role] },
+      { claims: { azp: "other" }, before: ["--audience=console"], after: ["--audience=console", role] },
+    ]) {
+      await setStaff(...before);
+      const token = tokenFor("console", "ann", claims);
+      const url = await site.storeOf(token).signedUrl(PRIVATE_KEY);
+      assert.deepEqual(await statusesOf({ url }), { url: 200 });
+      await setStaff(...after);
+      assert.equal((await rightsOf(site.server, token)).file, 401);
+      assert.deepEqual(await statusesOf({ url }), { url: 401 }, JSON.stringify(claims));
+    }
+    await site.server.cli.run("bucket", "set", "photos", await site.server.cli.file(USER_RULES));
+    await site.setIssuer(...SET_STAFF);
+  },
+
   async "removing an issuer does not hand its tokens to the console's issuer"(site) {
     await site.server.cli.run("issuer", "rm", "default");
     const { status, text } = await site.server.object("GET", PRIVATE_NAME, { token: tokenFor(["web", "console"], "ann", { azp: "web" }) });

@@ -18,7 +18,7 @@ pub enum Authority {
     Root,
     /// The access key with this id.
     Key(String),
-    /// The issuer whose name and source of keys have this fingerprint, from feature level 5 together with one of its audiences.
+    /// The issuer whose name and source of keys have this fingerprint, from feature level 5 together with the app that held the token.
     IssuerKeys(String),
     /// The issuer with this name, whichever keys it has.
     Issuer(String),

@@ -18,6 +18,7 @@ use node_settings::document::{Document, Snapshot};
 use node_settings::issuer::{KeyCache, StoredIssuer};
 use node_settings::jwt::{Verified, claims_bytes, verify_jwt};
 use node_settings::key::{ROOT, StoredKey};
+use node_settings::sign_in::App;
 use node_settings::store::SettingsStore;
 use parking_lot::RwLock;
 use quick_cache::Weighter;
@@ -357,21 +358,22 @@ impl Authenticator {
 
     fn is_authority_of(&self, name: &str, issuer: &StoredIssuer, authority: &Authority) -> bool {
         self.data_key().each().any(|key| {
-            let mut audiences = issuer.audiences().map(Some).chain([None]);
-            audiences.any(|audience| Self::issuer_authority(&key, name, issuer, audience) == *authority)
+            let mut apps = issuer.apps().map(Some).chain([None]);
+            apps.any(|app| Self::issuer_authority(&key, name, issuer, app) == *authority)
         })
     }
 
-    /// Depends on where the keys come from and on the token's audience, so that replacing a leaked secret or removing an app ends
-    /// the URLs, sessions and watches that began under it. Below feature level 5 it has no audience, since older nodes check none.
+    /// Depends on where the keys come from and on the token's app, so that replacing a leaked secret or removing an app ends
+    /// the URLs, sessions and watches that began under it. Below feature level 5 it has no app, since older nodes check none.
     fn issuer_authority(
         data_key: &DataKey,
         name: &str,
         issuer: &StoredIssuer,
-        audience: Option<&String>,
+        app: Option<App<'_>>,
     ) -> Authority {
+        let app = app.map(App::source);
         let mut parts = vec![name, &issuer.url, &issuer.jwks_url, &issuer.public_key, &issuer.secret];
-        parts.extend(audience.map(String::as_str));
+        parts.extend(app.as_deref());
         let source = parts.join("\0");
         Authority::IssuerKeys(data_key.mac("holdfast issuer id", source.as_bytes()).to_hex()[..16].to_owned())
     }
@@ -423,12 +425,12 @@ impl Authenticator {
                 if let Some((role, authority)) = issuer.role_of(name, &claims) {
                     return Ok((Identity::of_staff(name, claims, role, authority), expires_unix_ms));
                 }
-                let binds_audience = self.backend.feature_level() >= FeatureLevel::MERGE;
-                let audience = issuer.audience_of(&claims).filter(|_| binds_audience);
+                let binds_app = self.backend.feature_level() >= FeatureLevel::MERGE;
+                let app = issuer.app_of(&claims).filter(|_| binds_app);
                 if claims_bytes(&claims) > CLAIMS_BYTES_MAX {
                     claims.retain(|name, _| settings.uses_claim(name));
                 }
-                let authority = Self::issuer_authority(&self.data_key(), name, issuer, audience);
+                let authority = Self::issuer_authority(&self.data_key(), name, issuer, app);
                 return Ok((Identity::of_user(name.to_owned(), claims, authority), expires_unix_ms));
             }
         }

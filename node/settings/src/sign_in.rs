@@ -35,6 +35,22 @@ pub struct ConsoleIssuer {
     scopes: String,
 }
 
+/// The settings by which an issuer accepts a token. Access that began with the token ends when the issuer loses either.
+#[derive(Clone, Copy)]
+pub struct App<'a> {
+    /// The issuer's audience that the token's `aud` names.
+    audience: &'a str,
+    /// The issuer's audience that the token's `azp` names, or `audience` without that claim. `None`: `azp` names another client.
+    client: Option<&'a str>,
+}
+
+impl App<'_> {
+    /// Its part of an authority's fingerprint. No audience is empty.
+    pub fn source(self) -> String {
+        [self.audience, self.client.unwrap_or_default()].join("\0")
+    }
+}
+
 impl SignIn {
     pub fn is_unset(&self) -> bool {
         *self == Self::default()
@@ -52,35 +68,59 @@ impl StoredIssuer {
         [&self.audience].into_iter().chain(&self.sign_in.more_audiences)
     }
 
-    /// The app that holds a token with these claims: its client id if that is an audience here, and else the first audience that it names.
-    pub fn audience_of(&self, claims: &Claims) -> Option<&String> {
+    /// The app that holds a token with these claims. `None`: the token has none of the issuer's audiences.
+    pub fn app_of(&self, claims: &Claims) -> Option<App<'_>> {
         let named_by = |claim: &str| {
             let named = claims.get(claim)?;
             self.audiences().find(|own| named.contains(own))
         };
-        named_by("azp").or_else(|| named_by("aud"))
+        let client = named_by("azp");
+        let is_addressed = |client: &&String| claims.get("aud").is_some_and(|named| named.contains(client));
+        let audience = client.filter(is_addressed).or_else(|| named_by("aud"))?;
+        let client = match client {
+            Some(client) => Some(client.as_str()),
+            None if claims.contains_key("azp") => None,
+            None => Some(audience.as_str()),
+        };
+        Some(App { audience, client })
+    }
+
+    /// Every app whose tokens it accepts. The usual ones, whose client id is their audience, come first.
+    pub fn apps(&self) -> impl Iterator<Item = App<'_>> {
+        let usual = self.audiences().map(|audience| App { audience, client: Some(audience) });
+        let others = self.audiences().flat_map(move |audience| {
+            let own = self
+                .audiences()
+                .filter(move |client| *client != audience)
+                .map(|client| Some(client.as_str()));
+            let foreign = (!self.is_for_staff()).then_some(None);
+            own.chain(foreign).map(move |client| App { audience, client })
+        });
+        usual.chain(others)
     }
 
     /// Whether it takes a token that the provider gave to this client. The audiences of an issuer for the console or with roles
     /// are client ids, and some providers list all their apps in every token's `aud`. Other issuers' audiences may name an API.
     pub fn accepts_client(&self, client: &str) -> bool {
-        let is_for_staff = self.sign_in.console || self.sign_in.conditions().next().is_some();
-        !is_for_staff || self.audiences().any(|audience| audience == client)
+        !self.is_for_staff() || self.audiences().any(|audience| audience == client)
+    }
+
+    fn is_for_staff(&self) -> bool {
+        self.sign_in.console || self.sign_in.conditions().next().is_some()
     }
 
     /// The role of a user with these claims, and the authority that ends with the condition that gives it.
     pub fn role_of(&self, name: &str, claims: &Claims) -> Option<(StaffRole, Authority)> {
         let holds = |text: &str| text.parse().is_ok_and(|condition: ClaimCondition| condition.holds(claims));
         let (role, condition) = self.sign_in.conditions().find(|(_, condition)| holds(condition))?;
-        let audience = self.audience_of(claims)?;
-        Some((role, self.role_authority(name, role, [audience, condition])))
+        Some((role, self.role_authority(name, role, self.app_of(claims)?, condition)))
     }
 
     /// Whether one of its roles' conditions is this authority.
     pub fn has_role_authority(&self, name: &str, authority: &Authority) -> bool {
-        self.sign_in.conditions().any(|(role, condition)| {
-            self.audiences()
-                .any(|audience| self.role_authority(name, role, [audience, condition]) == *authority)
+        self.apps().any(|app| {
+            let mut conditions = self.sign_in.conditions();
+            conditions.any(|(role, condition)| self.role_authority(name, role, app, condition) == *authority)
         })
     }
 
@@ -157,10 +197,11 @@ impl StoredIssuer {
     }
 
     /// Share links hold the fingerprint too, and must outlive a rotation, so it does not depend on the data key. It depends on
-    /// the token's audience and the issuer's source of keys, so that replacing a wrong client id or a leaked secret ends what was signed with it.
-    fn role_authority(&self, name: &str, role: StaffRole, [audience, condition]: [&str; 2]) -> Authority {
+    /// the token's app and the issuer's source of keys, so that replacing a wrong client id or a leaked secret ends what was signed with it.
+    fn role_authority(&self, name: &str, role: StaffRole, app: App<'_>, condition: &str) -> Authority {
+        let app = app.source();
         let source =
-            [name, &self.url, audience, &self.jwks_url, &self.public_key, &self.secret, condition].join("\0");
+            [name, &self.url, &app, &self.jwks_url, &self.public_key, &self.secret, condition].join("\0");
         let fingerprint = blake3::derive_key("holdfast role id", source.as_bytes());
         Authority::Role(role, blake3::Hash::from(fingerprint).to_hex()[..32].to_owned())
     }
