@@ -8,6 +8,7 @@ use core::str::FromStr;
 use super::statement::is_denied_by;
 use super::{Action, BucketPolicy, Caller, Denial, Effect, Glob, Limits, Rule, Verb, decide};
 use crate::error::Invalid;
+use crate::site::Releases;
 
 /// A canned ACL.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -45,11 +46,12 @@ pub enum PublicAccess {
     Patterns(Vec<PublicStatement>),
 }
 
-/// Whether the object's own ACL could allow a read that the rules may not.
+/// Whether the object's own ACL could allow a read that the rules may not. No ACL opens a file of a website's release.
 pub fn depends_on_acl(policy: &BucketPolicy, caller: &Caller, action: &Action<'_>) -> bool {
     let is_pinned = caller.grant().is_some_and(|grant| grant.pin.hash.is_some());
     policy.object_acls
         && action.verb == Verb::Read
+        && Releases::path_of(action.key).is_none()
         && !matches!(caller, Caller::Link(_))
         && decide(policy, caller, action).map_or_else(
             |denial| denial == Denial::NoGrant,

@@ -321,6 +321,8 @@ fn an_objects_acl_counts_only_for_reads_where_the_bucket_allows_them() {
         BucketPolicy { object_acls: true, cors_origins: vec!["https://a".into()], ..BucketPolicy::default() };
     let read = action(Verb::Read, "k");
     assert!(depends_on_acl(&policy, &Caller::Anonymous, &read));
+    let release_file = action(Verb::Read, "releases/1-0123456789abcdef/pay.csv");
+    assert!(!depends_on_acl(&policy, &Caller::Anonymous, &release_file));
     assert!(!depends_on_acl(&BucketPolicy::default(), &Caller::Anonymous, &read));
     assert!(!depends_on_acl(&policy, &Caller::Anonymous, &action(Verb::History, "k")));
     assert!(!depends_on_acl(&policy, &Caller::Anonymous, &Action { origin: Some("https://b"), ..read }));
