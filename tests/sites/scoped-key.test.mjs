@@ -11,6 +11,8 @@ import { assertFails, Server } from "../harness/server.mjs";
 import { assertServes, build, deploy, pageOf, release } from "./sites.mjs";
 
 const EXIT_INVALID = 2;
+const WEBSITE = '[website]\ndomains = ["www.localhost"]\nfallback = "200.html"\n';
+const publicTable = (effect, key) => `[[public]]\n${effect} = ["read"]\nkeys = ["${key}"]\n`;
 
 test("a scoped key's deploy", async (t) => {
   const scope = Scope.of(t);
@@ -33,8 +35,15 @@ test("a scoped key's deploy", async (t) => {
     assertFails(await ci.attempt("site", "deploy", linked, "www"), /env\.txt.*may hold secrets/, EXIT_INVALID);
   });
 
+  await t.test("is refused if an expiry rule would delete the site", async () => {
+    await setBucket(`public_read = true\n${WEBSITE}[[expire]]\nprefix = ""\nafter = "1d"`);
+    assertFails(await ci.attempt("site", "deploy", complete, "www"), /would delete the live site/, EXIT_INVALID);
+  });
+
   for (const [state, config, cause] of [
-    ["private", 'website.domains = ["www.localhost"]', /do not let visitors read/],
+    ["without a public fallback", `${WEBSITE}${publicTable("allow", "*")}${publicTable("deny", "200.html")}`, /visitors read 200\.html/],
+    ["served with another index page", `public_read = true\n${WEBSITE}index = "home.html"`, /has no home\.html/],
+    ["private", WEBSITE, /do not let visitors read/],
     ["no website", "public_read = true", /no longer a website/],
   ]) {
     await t.test(`and a rollback are refused once the bucket is ${state}`, async () => {

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 
 pub use assets::{is_compressed, is_hashed, sniffed_type};
 pub use redirects::{Matches, Outcome};
-pub use releases::{CURRENT, CURRENT_CACHED_MS, FOLDER, Release, Releases};
+pub use releases::{CURRENT, CURRENT_CACHED_MS, FOLDER, Release, Releases, expiring_rule};
 pub use request::{Answer, Candidate, Request};
 pub use rules::{BadLine, RULE_FILE_BYTES_MAX, RULE_FILES, Rules};
 

@@ -7,6 +7,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::versions::ExpiryRule;
+
 /// Its key.
 pub const CURRENT: &str = "current";
 /// Holds `ID/` with a release's files, and `ID.gz/` with their compressed forms.
@@ -101,6 +103,13 @@ impl Releases {
         number_in(id).is_some()
             && self.releases.iter().map(|release| &release.id).chain(&self.pending).all(|kept| kept != id)
     }
+}
+
+/// The first of a bucket's rules that would delete the live release, or the list of releases.
+pub fn expiring_rule(rules: &[ExpiryRule]) -> Option<&ExpiryRule> {
+    let mut deleting =
+        rules.iter().filter(|rule| !rule.is_disabled && rule.after_ms.or(rule.on_unix_ms).is_some());
+    deleting.find(|rule| [CURRENT, FOLDER].iter().any(|key| key.starts_with(&rule.prefix)))
 }
 
 fn number_in(id: &str) -> Option<u64> {

@@ -6,7 +6,7 @@ use holdfast_core::access::{Caller, Recipient, Verb, may_visit};
 use holdfast_core::error::Error;
 use holdfast_core::limit::Limit;
 use holdfast_core::listing::Query;
-use holdfast_core::site::CURRENT;
+use holdfast_core::site::{CURRENT, expiring_rule};
 use holdfast_proto::v1;
 use node_backend::page_token::{decode_page_token, encode_page_token};
 
@@ -89,10 +89,12 @@ impl Grants<'_> {
         }
         let policy = self.settings.policy(bucket);
         let Some(site) = &policy.website else { return Some(v1::SiteSettings::default()) };
+        let is_denied = |page: &&String| self.authorizer.is_enforced && !may_visit(policy, bucket, page);
         Some(v1::SiteSettings {
             domains: site.domains.clone(),
             pages: site.pages().cloned().collect(),
-            is_index_public: !self.authorizer.is_enforced || may_visit(policy, bucket, &site.index),
+            denied_pages: site.pages().filter(is_denied).cloned().collect(),
+            expiry_rule: expiring_rule(&policy.undo.expiry).map(|rule| rule.id.clone()),
         })
     }
 

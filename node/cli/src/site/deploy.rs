@@ -7,7 +7,7 @@ use futures_util::{TryStreamExt as _, future};
 use holdfast::{Ambient as _, Client, Code, ListOptions, SystemAmbient};
 use holdfast_core::access::{BucketPolicy, may_visit, review};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::site::{CURRENT, FOLDER, RULE_FILES, Release, Website, is_hashed};
+use holdfast_core::site::{CURRENT, FOLDER, RULE_FILES, Release, Website, expiring_rule, is_hashed};
 use indicatif::HumanBytes;
 use node_objects::{parse_bucket_config, with_website};
 use node_site::{Deployer, Files, Open, is_full};
@@ -166,6 +166,7 @@ impl Deploy {
                 }
                 let site = self.site.served(client).await?;
                 self.check_pages(&site.pages, files)?;
+                self.check_expiry(site.expiry_rule.as_ref())?;
                 return Ok((site.domains, None));
             }
             config => config?,
@@ -188,19 +189,7 @@ impl Deploy {
                 "the domain {domain} is the node's name in --endpoint: a website needs a name of its own"
             )));
         }
-        let mut expiring = old
-            .undo
-            .expiry
-            .iter()
-            .filter(|rule| !rule.is_disabled && rule.after_ms.or(rule.on_unix_ms).is_some());
-        if let Some(rule) =
-            expiring.find(|rule| [CURRENT, FOLDER].iter().any(|key| key.starts_with(&rule.prefix)))
-        {
-            return Err(Failure::usage(format!(
-                "the expiry rule {:?} of bucket {bucket} would delete the live site",
-                rule.id
-            )));
-        }
+        self.check_expiry(expiring_rule(&old.undo.expiry).map(|rule| &rule.id))?;
         let publishes = new.public_read && !old.public_read;
         if publishes && old.rules.iter().any(|rule| rule.issuer.is_some()) {
             return Err(Failure::usage(format!(
@@ -285,6 +274,15 @@ impl Deploy {
         })
     }
 
+    fn check_expiry(&self, expiry_rule: Option<&String>) -> Result<(), Failure> {
+        let bucket = &self.site.bucket;
+        expiry_rule.map_or(Ok(()), |id| {
+            Err(Failure::usage(format!(
+                "the expiry rule {id:?} of bucket {bucket} would delete the live site"
+            )))
+        })
+    }
+
     fn endpoints(&self) -> impl Iterator<Item = http::Uri> {
         self.site.connection.endpoint.iter().filter_map(|url| url.parse().ok())
     }
@@ -309,12 +307,12 @@ async fn check_level(client: &Client, files: &Files) -> Result<(), Failure> {
     Err(Failure::usage(format!("{name} needs feature level 5: upgrade every node first, or remove the file")))
 }
 
-/// Errors unless visitors may read the index page, and warns of other files that they may not. `[[public]]` tables can deny either.
+/// Errors unless visitors may read the pages that the settings name, and warns of other files that they may not. `[[public]]` tables can deny either.
 fn check_readable(policy: &BucketPolicy, bucket: &str, files: &Files) -> Result<(), Failure> {
     let is_denied = |path: &&String| !may_visit(policy, bucket, path);
-    if let Some(index) = policy.website.as_ref().map(|site| &site.index).filter(is_denied) {
+    if let Some(page) = policy.website.iter().flat_map(Website::pages).find(is_denied) {
         return Err(Failure::usage(format!(
-            "the [[public]] tables of bucket {bucket} do not let visitors read {index}: allow read on {FOLDER}*"
+            "the [[public]] tables of bucket {bucket} do not let visitors read {page}: allow read on {FOLDER}*"
         )));
     }
     let denied =

@@ -50,10 +50,7 @@ pub(super) fn scan(folder: &Path, hidden: Hidden) -> Result<Files, Failure> {
     let (root, mut files) =
         (folder.join(".").canonicalize().map_err(|error| wrong(folder, &error))?, Files::new());
     let entries = WalkDir::new(&root).min_depth(1).follow_links(true).into_iter().filter_entry(|entry| {
-        let is_hidden = entry.depth() > 0
-            && entry.file_name().as_encoded_bytes().starts_with(b".")
-            && entry.file_name() != ".well-known";
-        !is_hidden || publishes_hidden(entry.path(), hidden)
+        entry.depth() == 0 || !is_hidden(entry.file_name()) || publishes_hidden(entry.path(), hidden)
     });
     for entry in entries {
         let entry = entry.map_err(|error| match std::error::Error::source(&error) {
@@ -67,6 +64,9 @@ pub(super) fn scan(folder: &Path, hidden: Hidden) -> Result<Files, Failure> {
         };
         if within_root.iter().any(is_secret) {
             return Err(wrong(path, &"it is a symbolic link to a hidden file that may hold secrets"));
+        }
+        if entry.path_is_symlink() && within_root.iter().any(is_hidden) {
+            eprintln!("note: the symbolic link {path:?} publishes the hidden {within_root:?}");
         }
         if path.is_dir() {
             continue;
@@ -125,6 +125,10 @@ fn publishes_hidden(path: &Path, hidden: Hidden) -> bool {
     };
     eprintln!("note: {path:?} is hidden, and {fate}");
     hidden == Hidden::Published
+}
+
+fn is_hidden(name: &OsStr) -> bool {
+    name.as_encoded_bytes().starts_with(b".") && name != ".well-known"
 }
 
 fn is_secret(name: &OsStr) -> bool {

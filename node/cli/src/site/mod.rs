@@ -65,9 +65,9 @@ impl Site {
                 "bucket {bucket} is no longer a website: deploy with an admin key and --domain to serve it again"
             )));
         }
-        if !site.is_index_public {
+        if let Some(page) = site.denied_pages.first() {
             return Err(Failure::usage(format!(
-                "the settings of bucket {bucket} do not let visitors read the site: an admin must make it public first"
+                "the settings of bucket {bucket} do not let visitors read {page}: an admin must make it public first"
             )));
         }
         Ok(site)
@@ -109,7 +109,13 @@ impl SiteCommand {
                 "files of release {number} were deleted: deploy it again"
             )));
         }
-        for page in site.served(&client).await?.pages.iter().filter(|page| !files.contains_key(*page)) {
+        let pages = site.served(&client).await?.pages;
+        if let Some(index) = pages.first().filter(|index| !files.contains_key(*index)) {
+            return Err(Failure::usage(format!(
+                "release {number} has no {index}, which is the site's index page now"
+            )));
+        }
+        for page in pages.iter().filter(|page| !files.contains_key(*page)) {
             eprintln!("warning: release {number} has no {page}, which the site's settings name");
         }
         deployer.publish(wanted, usize::MAX).await.map_err(failure)?;
