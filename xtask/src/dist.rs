@@ -121,7 +121,8 @@ fn deb(archive: &Path, root: &Path, packages: &Path) -> Result {
         copy(&sources.join(script), &root.join("DEBIAN").join(script), 0o755)?;
     }
     let control = fs::read_to_string(sources.join("control"))?
-        .replace("{version}", VERSION)
+        // dpkg sorts a pre-release before its release only if it has a tilde.
+        .replace("{version}", &VERSION.replace('-', "~"))
         .replace("{architecture}", output(Command::new("dpkg").arg("--print-architecture"))?.trim())
         .replace(
             "{glibc}",

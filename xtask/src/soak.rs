@@ -82,7 +82,10 @@ pub(crate) fn soak(parts: &[Part], only: Option<&str>) -> Result<(), String> {
         return Err("--only needs named parts, other than mutants, rustdoc and fresh-root".to_owned());
     }
     if parts.iter().any(|part| {
-        matches!(part, Part::Firefox | Part::Webkit | Part::Platforms | Part::Upkeep | Part::FreshRoot)
+        matches!(
+            part,
+            Part::Firefox | Part::Webkit | Part::Platforms | Part::Upkeep | Part::Installs | Part::FreshRoot
+        )
     }) {
         install::for_soak()?;
     }
