@@ -58,8 +58,13 @@ impl StaffRole {
 }
 
 impl ClaimCondition {
-    /// Compares whole values, as a rule's `claims` do: the group `devops` is not `ops`.
+    /// Compares whole values, as a rule's `claims` do: the group `devops` is not `ops`. Anybody can sign up with any address, so
+    /// `email` counts only with `email_verified`.
     pub fn holds(&self, claims: &Claims) -> bool {
+        let is_verified = claims.get("email_verified").is_some_and(|values| *values == ["true"]);
+        if self.claim == "email" && !is_verified {
+            return false;
+        }
         claims.get(&self.claim).is_some_and(|values| values.contains(&self.value))
     }
 }
@@ -136,6 +141,17 @@ mod tests {
         assert_eq!(choose_issuer(&candidates, &["console", "web"], Some("web")), Ok("default"));
         assert_eq!(choose_issuer(&candidates, &["web"], Some("console")), Ok("default"));
         assert_eq!(choose_issuer(&[], &["web"], None), Err(NoIssuer::Unknown));
+    }
+
+    #[test]
+    fn an_address_counts_only_if_it_is_verified() {
+        let ann: ClaimCondition = "email=ann@example.com".parse().unwrap();
+        let mut claims = Claims::from([("email".into(), vec!["ann@example.com".into()])]);
+        assert!(!ann.holds(&claims));
+        claims.insert("email_verified".into(), vec!["false".into()]);
+        assert!(!ann.holds(&claims));
+        claims.insert("email_verified".into(), vec!["true".into()]);
+        assert!(ann.holds(&claims));
     }
 
     #[test]
