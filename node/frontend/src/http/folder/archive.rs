@@ -26,6 +26,7 @@ use rawzip::ZipArchiveWriter;
 use rawzip::time::UtcDateTime;
 use tokio::sync::mpsc;
 use tonic::body::Body;
+use unicode_normalization::UnicodeNormalization as _;
 
 /// The names are held three times until the archive's directory is written. With both limits, they fit a listing's memory.
 const FILES_MAX: usize = 10_000;
@@ -197,9 +198,9 @@ fn portable(path: &str, size: u64) -> String {
     Vec::from_iter(names).join("/") + if folder.is_some() { "/" } else { "" }
 }
 
-/// Numbers each file whose name is also that of an earlier file, or of a folder. Windows and macOS ignore case.
+/// Numbers each file whose name is also that of an earlier file, or of a folder.
 fn make_distinct(files: &mut [File]) {
-    let all = BTreeSet::from_iter(files.iter().map(|file| file.name.to_lowercase()));
+    let all = BTreeSet::from_iter(files.iter().map(|file| extracted(&file.name)));
     let is_folder = |name: &str| {
         let prefix = format!("{name}/");
         all.range(prefix.clone()..).next().is_some_and(|below| below.starts_with(&prefix))
@@ -207,7 +208,7 @@ fn make_distinct(files: &mut [File]) {
     let is_taken = |name: &str| all.contains(name) || is_folder(name);
     let mut numbers = BTreeMap::new();
     for file in files.iter_mut().filter(|file| !file.name.ends_with('/')) {
-        let folded = all.get(&file.name.to_lowercase()).expect("the set has every name");
+        let folded = all.get(&extracted(&file.name)).expect("the set has every name");
         let number: &mut u32 = numbers.entry(folded).or_default();
         *number += 1;
         if *number == 1 && !is_folder(folded) {
@@ -216,11 +217,18 @@ fn make_distinct(files: &mut [File]) {
         let own = &file.name;
         let dot = own.rfind('.').filter(|dot| !own[*dot..].contains('/')).unwrap_or(own.len());
         let numbered = |number: u32| format!("{} ({number}){}", &own[..dot], &own[dot..]);
-        while is_taken(&numbered(*number).to_lowercase()) {
+        while is_taken(&extracted(&numbered(*number))) {
             *number += 1;
         }
         file.name = numbered(*number);
     }
+}
+
+/// Equal for paths that become one file when they are extracted. Windows and macOS ignore case, macOS ignores Unicode's forms, and
+/// Windows cuts off the dots and spaces at the end of a name.
+fn extracted(path: &str) -> String {
+    let folded = String::from_iter(path.nfc()).to_lowercase();
+    Vec::from_iter(folded.split('/').map(|name| name.trim_end_matches(['.', ' ']))).join("/")
 }
 
 /// The query that names the archive after its folder, unless the request has named it.
@@ -233,4 +241,15 @@ fn download_query(folder: &ObjectKey, query: Option<&str>) -> String {
 
 fn unwritable(cause: impl std::fmt::Display) -> Error {
     Error::owned(Code::Internal, format!("the archive cannot be written: {cause}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_a_file_system_confuses_are_equal() {
+        assert_eq!(extracted("A./u\u{308}.txt. "), extracted("a/\u{fc}.txt"));
+        assert_ne!(extracted("a/u.txt"), extracted("a/\u{fc}.txt"));
+    }
 }
