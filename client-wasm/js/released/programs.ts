@@ -1,7 +1,7 @@
 /** Code that compiled with a released package. `tsc` is the test, so never edit this file to make it pass. */
 
 import type { AccessKey, Admin } from "../src/admin.js";
-import type { ShareLink, Store } from "../src/index.js";
+import type { Grants, ShareLink, Store } from "../src/index.js";
 import type { ShareLinksState } from "../src/react.js";
 
 // These compiled with 0.2.0.
@@ -27,4 +27,9 @@ export async function readLinks({ shares }: Store, state: ShareLinksState): Prom
   const created = [await shares.create("a"), await shares.createFolder("a/"), await state.create("a")];
   const listed = [...(await shares.list()), ...(await shares.listAll()), ...state.links];
   return [...created, ...listed].flatMap(({ pinned, folder, lists }) => [pinned, folder, lists]);
+}
+
+export function wrapGrants({ grants }: Store): Grants {
+  const { create, invite, accept, list, received, revoke } = grants;
+  return { create, invite, accept, list, received, revoke };
 }

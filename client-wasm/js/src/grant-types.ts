@@ -58,7 +58,7 @@ export interface GrantOptions extends InviteOptions {
   readonly to: Recipient;
 }
 
-/** The grants of a bucket. They need a cluster that enforces access. */
+/** The grants of a bucket. They need a cluster that enforces access. A store has {@link StoreGrants}. */
 export interface Grants {
   /** Needs `grant` and the role's verbs on the path. A viewer's grant on an object is pinned to its bytes; others follow the key. */
   create(path: ObjectRef, options: GrantOptions): Promise<Grant>;
@@ -70,13 +70,17 @@ export interface Grants {
   list(prefix?: string, options?: CallOptions): Promise<Grant[]>;
   /** The grants for the calling user, in no particular order. The timeout applies to each page. */
   received(options?: CallOptions): AsyncIterable<Grant>;
+  /** False if there was no such grant, perhaps because an earlier attempt of this call revoked it. */
+  revoke(id: string, options?: CallOptions): Promise<boolean>;
+}
+
+/** `store.grants`, which has the calls that were added after 0.3.0 too. */
+export interface StoreGrants extends Grants {
   /**
    * Changes a grant's role, and keeps its id. For its creator, and for callers with `grant` on its path. Rejects with
    * `NotFoundError` if the grant has ended.
    */
   setRole(id: string, role: GrantRole, options?: CallOptions): Promise<Grant>;
-  /** False if there was no such grant, perhaps because an earlier attempt of this call revoked it. */
-  revoke(id: string, options?: CallOptions): Promise<boolean>;
 }
 
 /** The caller, as the bucket sees it. */

@@ -1,7 +1,7 @@
 /** `store.grants`. It reads its options at once, and leaves the requests to grant-calls.ts. */
 
 import type { Client } from "./client.js";
-import type { Grant, Grants } from "./grant-types.js";
+import type { Grant, Grants, StoreGrants } from "./grant-types.js";
 import type { Limits } from "./limits.js";
 import { captured } from "./option-names.js";
 import type { PartLoader } from "./parts/loader.js";
@@ -19,7 +19,7 @@ export interface GrantCall<Options = unknown> {
 type Part = typeof import("./parts/calls.js");
 
 /** It has no private fields, so it works through a Proxy. */
-export function grantsOf(client: Client, parts: PartLoader, bucket: string, limitsFor: (options: CallOptions) => Limits): Grants {
+export function grantsOf(client: Client, parts: PartLoader, bucket: string, limitsFor: (options: CallOptions) => Limits): StoreGrants {
   async function once<Options extends CallOptions, T>(
     name: Parameters<typeof captured>[0], given: Options, action: (part: Part, call: GrantCall<Options>) => Promise<T>,
   ): Promise<T> {

@@ -13,7 +13,7 @@ import { endpointsOf } from "./endpoints.js";
 import { errorOf, NotFoundError } from "./errors.js";
 import type { FolderCall } from "./folder-calls.js";
 import { BULK_GETS, COALESCED_GETS, Reader } from "./get.js";
-import type { Grant, Grants, WhoAmI } from "./grant-types.js";
+import type { Grant, StoreGrants, WhoAmI } from "./grant-types.js";
 import { grantsOf, tokenPrefixOf } from "./grants.js";
 import { Hasher } from "./hasher.js";
 import { bytesOf } from "./hex.js";
@@ -61,7 +61,7 @@ export class BaseStore {
   /** Creates, lists and revokes links that last until they are revoked. */
   readonly shares: Shares;
   /** Shares files and folders with other users. */
-  readonly grants: Grants;
+  readonly grants: StoreGrants;
   /** Lists, reads, restores, locks and purges old versions. */
   readonly versions: Versions;
   /** Lists deleted objects, brings them back, and purges them. */

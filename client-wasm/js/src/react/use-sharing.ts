@@ -1,6 +1,6 @@
 /** `useGrants`, `useReceivedGrants` and `useShareLinks`. */
 
-import type { Grant, Grants } from "../grant-types.js";
+import type { Grant, StoreGrants } from "../grant-types.js";
 import type { BaseStore } from "../store.js";
 import type { GrantsState, ReceivedGrantsState, ShareLinksState } from "./types.js";
 import { listHook, useList } from "./use-list.js";
@@ -30,7 +30,7 @@ const LINKS = /* @__PURE__ */ listHook({
 });
 
 /** Who has access to the paths that begin with `prefix`. Needs the verb `grant` on it. */
-export function useGrants(store: BaseStore, prefix = ""): GrantsState & Pick<Grants, "setRole"> {
+export function useGrants(store: BaseStore, prefix = ""): GrantsState & Pick<StoreGrants, "setRole"> {
   return useList(GIVEN, store, prefix);
 }
 
