@@ -41,7 +41,7 @@ test("the chart lints, and refuses wrong values", async (t) => {
     "replicas=3,resources.limits.memory=0.5Gi": /768Mi/,
     "resources.limits.memory=536M": /512Mi/,
     "resources.limits.memory=4GB": /memory.*pattern/,
-    "global.storageClass=a": /global takes only/,
+    "global.storageClass=a": /would have no effect/,
     "securityContext.runAsUsr=1": /runAsUsr/,
     "securityContext.runAsUser=0": /needs runAsNonRoot=false/,
     "service.nodePort=30000": /need service.type/,
@@ -66,6 +66,11 @@ test("the chart lints, and refuses wrong values", async (t) => {
   for (const name of JSON.parse(read("docs/deploy/chart/values.schema.json")).properties.settings.propertyNames.enum) {
     assert(read("docs/settings.md").includes(`\`${name}\``), `${name} is no setting`);
   }
+});
+
+test("it takes the global values that Rancher adds to every install", async (t) => {
+  const render = `helm template app ${ROOT}/docs/deploy/chart --kube-version 1.30.0 --set=image=x,global.cattle.clusterId=local`;
+  assert.match(await new Operator(t).run(render), /kind: StatefulSet/);
 });
 
 test("as a subchart, it takes global values and can be turned off", async (t) => {

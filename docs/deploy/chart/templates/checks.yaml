@@ -40,8 +40,8 @@
     (and .etcdSecret (eq $pods 1))
   "okToStopSeconds needs 3 or more replicas: one pod has no other to wait for"
     (and (eq $pods 1) (not (has (int .okToStopSeconds) (list 0 180))))
-  "without a parent chart, global takes only imagePullSecrets"
-    (and $.Chart.IsRoot (omit (.global | default dict) "imagePullSecrets"))
+  "global.imageRegistry and a global storage class would have no effect: set image and storage.class"
+    (and $.Chart.IsRoot (pick (.global | default dict) "imageRegistry" "storageClass" "defaultStorageClass"))
   "give either encryptionSecret or settings.encryption-key-command"
     (and .encryptionSecret (get (.settings | default dict) "encryption-key-command"))
   "runAsUser=0 needs runAsNonRoot=false"
