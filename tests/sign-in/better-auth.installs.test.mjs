@@ -176,7 +176,7 @@ test("the Better Auth guide", async (t) => {
   await t.test("the first rules exclude anonymous users, and those for guests keep the first rule", async () => {
     const guest = await app.openSession("sign-in/anonymous", {});
     assert.equal(await app.statusOfPut(`users/${guest.id}/before`, guest.token), 403);
-    assert(guestRules.includes(rules.trim()), "an edited rule would suspend its grants");
+    assert(guestRules.includes(rules.replace(/^ +/gm, "").trim()), "an edited rule would suspend its grants");
 
     app.write("rules.toml", guestRules);
     await app.asAdmin(applyGuestRules);
