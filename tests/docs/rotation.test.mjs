@@ -28,7 +28,10 @@ test("two sites end with the same new data key", async (t) => {
   await project.shell("holdfast init a; holdfast init b --secrets-from a");
   await serve(project, "a");
   await serve(project, "b", 7170);
-  const dataKey = (site) => project.shell(`grep ^data-key ${site}/secrets.toml`);
+  const site = (name, port) => `url = "https://127.0.0.1:${port}"\ntoken_file = "${name}/admin.key"\nca = "${name}/ca.pem"`;
+  // This makes the second site a standby, which refuses some calls.
+  await project.shell(`echo '[from]\n${site("a", 7070)}\n[to]\n${site("b", 7170)}' > dr.toml; holdfast mirror --config dr.toml --overwrite`);
+  const dataKey = (name) => project.shell(`grep ^data-key ${name}/secrets.toml`);
   const old = await dataKey("a");
   const script = steps("Two sites", "sh", "sh").join("");
   await project.shell(script.replace("a.example:7070", "127.0.0.1:7070").replace("b.example:7070", "127.0.0.1:7170"));

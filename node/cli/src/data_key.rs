@@ -93,7 +93,8 @@ pub async fn dependents(client: &Client, id: &str) -> Result<Vec<String>, Failur
         format!("hook {name}, unless its receiver has the new secret from `holdfast hook secret {name}`")
     }));
     for bucket in client.buckets().await? {
-        if let count @ 1.. = client.all_shares(&bucket.name, "").await?.len() {
+        // An administrator gets everybody's links. `all_shares` needs the verb `grant`, which a standby refuses.
+        if let count @ 1.. = client.shares(&bucket.name, "").await?.len() {
             lines.push(format!(
                 "the old URLs of up to {count} share links in bucket {}: listing the links gives new ones",
                 bucket.name
