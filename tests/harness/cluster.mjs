@@ -39,7 +39,7 @@ export class StorageNode {
 
   /** Starts the process without waiting for it to become ready. `flags` apply to this start only. */
   spawn(binary = testedBinary, ...flags) {
-    const own = [`--data-dir=${this.folder}`, `--client-listen=${this.address}`, `--zone=${this.name}`];
+    const own = [`--data-dir=${this.folder}`, `--client-listen=${this.address}`, `--zone=${this.zone ?? this.name}`];
     this.program = this.scope.spawn(this.name, binary, ["serve", ...own, ...this.flags, ...flags]);
     slowDownIfChosen(this);
     return this.program;

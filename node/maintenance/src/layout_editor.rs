@@ -221,7 +221,13 @@ impl LayoutEditor {
         };
         // What is so already is not this change's doing.
         let (before, after) = (Crowding::of(layout), Crowding::of(&next));
-        if !change.share_zones && new_code.is_none() && after.is_worse_than(before) {
+        let fills_a_zone = after.most_in_a_zone > before.most_in_a_zone;
+        if let Some(code) = code.filter(|code| fills_a_zone && after.most_in_a_zone > code.parity_shards()) {
+            return Err(Invalid::owned(overcrowded(code, after)));
+        }
+        // A code's shards share zones by design, so only the fullest zone counts.
+        let is_worse = if code.is_some() { fills_a_zone } else { after.is_worse_than(before) };
+        if !change.share_zones && new_code.is_none() && is_worse {
             // That word would count for them too.
             let besides = refused.map(|refusal| format!(". Before you do: {refusal}")).unwrap_or_default();
             return Err(Invalid::owned(crowded(replication, before, after) + &besides));
@@ -309,6 +315,16 @@ fn crowded(replication: u8, before: Crowding, after: Crowding) -> String {
          {instead}, choose fewer replicas, or add --share-zones",
         if zones == 1 { "" } else { "s" },
         after.most_in_a_zone
+    )
+}
+
+/// Why a change is refused even with `--share-zones`.
+fn overcrowded(code: coding::Code, after: Crowding) -> String {
+    format!(
+        "one zone would hold {} shards of an object, and coding {code} can lose only {}, so a zone failure would destroy data. \
+         --share-zones cannot allow that: add disks in another zone first, or run `holdfast cluster apply --coding off`",
+        after.most_in_a_zone,
+        code.parity_shards()
     )
 }
 

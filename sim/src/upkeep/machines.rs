@@ -47,9 +47,15 @@ impl Upkeep<'_> {
         // A machine that joins a zone shares it until its partitions have moved.
         self.spread_since = self.layout().version;
         self.check_spread()?;
-        let plan = self.apply(LayoutChange { share_zones: true, ..LayoutChange::default() })?;
-        self.follow(&plan)?;
-        self.check_copies(PROCEDURE, 3)?;
+        let sharing = LayoutChange { share_zones: true, ..LayoutChange::default() };
+        if self.layout().code.is_some() {
+            // No code survives the loss of the fuller one of two zones.
+            self.expect_refusal(&sharing, "would destroy data")?;
+        } else {
+            let plan = self.apply(sharing)?;
+            self.follow(&plan)?;
+            self.check_copies(PROCEDURE, 3)?;
+        }
         for machine in moved {
             self.restart_in_zone(machine, &zone_of(&self.machines[machine][0]))?;
         }
