@@ -41,8 +41,11 @@ fn ids_of<'a>(status: &'a StatusResponse, name: &str) -> Result<Vec<&'a str>, Fa
         plain(name) == machine_of(node) || name.rsplit_once(':').is_some_and(is_disk)
     });
     let with_prefix = ids(&|node| !name.is_empty() && node.node_id.starts_with(name));
-    let in_zone = ids(&|node| node.zone == name);
+    let in_zone = ids(&|node| node.zone == name || name.strip_suffix(':') == Some(&node.zone));
     let refusal = match (on_machine.len(), with_prefix.len()) {
+        (0, 1..) if !in_zone.is_empty() => format!(
+            "{name} is a zone, and also begins a node id: give `{name}:` for the zone, or a longer prefix"
+        ),
         (0, 1) => return Ok(with_prefix),
         (1.., 0) => return Ok(on_machine),
         (0, 0) if !in_zone.is_empty() => return Ok(in_zone),
@@ -90,5 +93,19 @@ mod tests {
         for name in ["a", "b", "", "b:/z", "d"] {
             assert!(ids_of(&status, name).is_err(), "{name}");
         }
+    }
+
+    #[test]
+    fn a_zone_is_not_taken_for_a_node_whose_id_begins_with_its_name() {
+        let nodes = [("a1", "b"), ("b2", "a")].map(|(id, zone)| NodeStatus {
+            node_id: id.into(),
+            peer_address: "host:1".into(),
+            zone: zone.into(),
+            ..Default::default()
+        });
+        let status = StatusResponse { nodes: nodes.into(), ..Default::default() };
+        assert!(ids_of(&status, "a").is_err());
+        assert_eq!(ids_of(&status, "a:").unwrap(), ["b2"]);
+        assert_eq!(ids_of(&status, "a1").unwrap(), ["a1"]);
     }
 }
