@@ -123,7 +123,9 @@ test("one pod grows into three, and keeps its secrets and objects", async (t) =>
   const before = await secrets();
   await plane.run(steps("Upgrade the pods"));
   await assertServes(plane, 3);
-  await plane.run(`helm uninstall holdfast --cascade foreground --wait\n${install("replicas=3")}`);
+  // Helm can return while the StatefulSet still terminates, and an install would then adopt it.
+  await plane.run("helm uninstall holdfast --cascade foreground --wait; kubectl wait --for=delete statefulset/holdfast --timeout=5m");
+  await plane.run(install("replicas=3"));
   // Three pods each for the upgrade and the uninstall, and none has waited in vain.
   assert.deepEqual(plane.preStops.map(({ status, stderr }) => [status, stderr]), Array(6).fill([0, ""]));
   assert.deepEqual(await secrets(), before);
