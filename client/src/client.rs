@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_core::client::{OpClock, Policy, Router, Slot, Ticket, Topology, check_url};
-use holdfast_core::headers::WITH_ATTRIBUTES_HEADER;
+use holdfast_core::headers::{AS_MIRROR, WITH_ATTRIBUTES_HEADER};
 use holdfast_core::ids::{BucketName, OpId};
 use holdfast_proto::v1;
 use holdfast_proto::v1::chunks_client::ChunksClient;
@@ -86,6 +86,8 @@ pub struct Client {
     pub(crate) version_id: Option<Arc<str>>,
     /// Replaces `Bearer ` in its requests. See [`Self::through`].
     through: Option<Arc<str>>,
+    /// See [`Self::as_mirror`].
+    is_mirror: bool,
     /// A batch has one token, so a view through a grant has its own.
     backlogs: Arc<(Backlog<PutItem>, Backlog<GetItem>)>,
 }
@@ -183,6 +185,7 @@ impl Client {
             public_url: None,
             version_id: None,
             through: None,
+            is_mirror: false,
             backlogs: Arc::default(),
         })
     }
@@ -213,6 +216,11 @@ impl Client {
         }
         let through = Some(format!("Bearer hfa_{}_{grant_id}_", BucketName::new(bucket)?).into());
         Ok(Self { through, backlogs: Arc::default(), ..self.clone() })
+    }
+
+    /// A clone whose requests are a mirror's, while this client's stay as they are.
+    pub(crate) fn as_mirror(&self) -> Self {
+        Self { is_mirror: true, backlogs: Arc::default(), ..self.clone() }
     }
 
     pub(crate) fn with_attributes(&self) -> &OnceLock<&'static str> {
@@ -320,6 +328,9 @@ impl Client {
     /// The services of a slot's node, at its address of now.
     pub(crate) fn node(&self, slot: Slot) -> Result<NodeClients, Error> {
         let node = self.shared_node(slot)?;
+        if self.is_mirror {
+            return Ok(node.with_header(WITH_ATTRIBUTES_HEADER, HeaderValue::from_static(AS_MIRROR)));
+        }
         let Some((through, own)) = self
             .through
             .as_ref()
@@ -330,11 +341,7 @@ impl Client {
         let value = [through.as_bytes(), &own.as_bytes()["Bearer ".len()..]].concat();
         let mut value = HeaderValue::try_from(value).expect("both parts were checked");
         value.set_sensitive(true);
-        let channel = node.channel.map_request(move |mut request: http::Request<_>| {
-            request.headers_mut().insert(AUTHORIZATION, value.clone());
-            request
-        });
-        Ok(NodeClients::new(node.url, NodeChannel::new(channel)))
+        Ok(node.with_header("authorization", value))
     }
 
     fn shared_node(&self, slot: Slot) -> Result<NodeClients, Error> {
@@ -359,7 +366,8 @@ impl Client {
                     request.headers_mut().entry(AUTHORIZATION).or_insert(value);
                 }
                 if let Some(value) = with_attributes.get() {
-                    request.headers_mut().insert(WITH_ATTRIBUTES_HEADER, HeaderValue::from_static(value));
+                    let value = HeaderValue::from_static(value);
+                    request.headers_mut().entry(WITH_ATTRIBUTES_HEADER).or_insert(value);
                 }
                 request
             },
@@ -376,6 +384,15 @@ impl Client {
 }
 
 impl NodeClients {
+    /// The same services, with a header that takes the place of the client's own.
+    fn with_header(self, name: &'static str, value: HeaderValue) -> Self {
+        let channel = self.channel.map_request(move |mut request: http::Request<_>| {
+            request.headers_mut().insert(name, value.clone());
+            request
+        });
+        Self::new(self.url, NodeChannel::new(channel))
+    }
+
     fn new(url: Arc<str>, channel: NodeChannel) -> Self {
         Self {
             url,

@@ -22,6 +22,11 @@ impl MirrorCalls {
         Self(client.clone())
     }
 
+    /// A clone of `client` that reaches the mirrors' hidden records. `client` itself stays as it is.
+    pub fn for_records(client: &Client) -> Client {
+        client.as_mirror()
+    }
+
     pub async fn export_settings(&self, known_version: String) -> Result<v1::ExportedSettings, Error> {
         self.export(v1::ExportSettingsRequest { known_version, ..Default::default() }).await
     }

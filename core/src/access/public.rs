@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::str::FromStr;
 
 use super::statement::is_denied_by;
-use super::{Action, BucketPolicy, Caller, Denial, Effect, Glob, Limits, Rule, Verb, decide};
+use super::{Action, BucketPolicy, Caller, Denial, Effect, Glob, Limits, Rule, Verb, decide, decide_visit};
 use crate::error::Invalid;
 use crate::site::Releases;
 
@@ -166,6 +166,14 @@ impl BucketPolicy {
         let rules = self.rules.iter().filter(|rule| rule.is_of_policy());
         let grants = rules.flat_map(|rule| rule.verbs.iter().map(|verb| (rule.prefix.to_string(), *verb)));
         grants.chain(self.public_read.then(|| (String::new(), Verb::Read))).collect()
+    }
+
+    /// Whether anybody may read an object of this key, directly or at the bucket's website. `has_public_acl` is of the object.
+    pub fn publishes(&self, bucket: &str, key: &str, has_public_acl: bool) -> bool {
+        let action = Action::new(bucket, key, Verb::Read);
+        decide(self, &Caller::Anonymous, &action).is_ok()
+            || self.website.is_some() && decide_visit(self, &Caller::Anonymous, &action).is_ok()
+            || has_public_acl && depends_on_acl(self, &Caller::Anonymous, &action)
     }
 
     /// Whether it allows anonymous callers anything, apart from the ACLs of objects.

@@ -92,6 +92,13 @@ pub fn plan(
     steps
 }
 
+/// Takes out of a restore's `appended` versions those that would hide the target's current object: the delete markers. If the saved
+/// history ends in a marker, it takes all, because the objects below that must not become current.
+pub fn take_hiding(appended: &mut Vec<usize>, is_marker: impl Fn(usize) -> bool) -> Vec<usize> {
+    let ends_deleted = appended.last().is_some_and(|last| is_marker(*last));
+    appended.extract_if(.., |from| ends_deleted || is_marker(*from)).collect()
+}
+
 fn numbered(id: &VersionId) -> Option<(u64, u64)> {
     match *id {
         VersionId::Null => None,
@@ -130,6 +137,14 @@ mod tests {
         assert_eq!(steps("1a 2b", ""), [Append { from: 0 }, Append { from: 1 }]);
         assert_eq!(steps("1a 2b 3c", "2B"), [Append { from: 2 }]);
         assert_eq!(steps("1a 2b", "1a 2c"), []);
+    }
+
+    #[test]
+    fn a_restore_puts_no_marker_over_a_current_object() {
+        let mut appended = Vec::from([1, 2, 3]);
+        assert_eq!(take_hiding(&mut appended, |from| from == 2), [2]);
+        assert_eq!(take_hiding(&mut appended, |from| from == 3), [1, 3]);
+        assert_eq!(appended, []);
     }
 
     #[test]

@@ -68,6 +68,12 @@ pub(crate) async fn recreated(
     Ok(buckets.into_iter().map(|bucket| bucket.name).collect())
 }
 
+/// The policies in an export of settings, by bucket.
+pub(crate) fn policies_in(settings: &Value, parse: ParseConfig) -> BTreeMap<String, BucketPolicy> {
+    let buckets = settings["buckets"].as_object().into_iter().flatten();
+    buckets.filter_map(|(name, bucket)| Some((name.clone(), parse(bucket["config"].as_str()?)?))).collect()
+}
+
 /// Imports a generation's settings. Unless it `may_loosen`, a bucket keeps those that are stricter than the backup's.
 pub(crate) async fn import(
     client: &Client,
@@ -80,13 +86,9 @@ pub(crate) async fn import(
     let own: Value =
         serde_json::from_str(&client.export_settings(&options.bucket).await?).unwrap_or_default();
     let mut saved: Value = serde_json::from_str(json).expect("it was JSON");
-    let policies_in = |settings: &Value| {
-        let buckets = settings["buckets"].as_object().into_iter().flatten();
-        BTreeMap::from_iter(
-            buckets.filter_map(|(name, bucket)| Some((name.clone(), parse(bucket["config"].as_str()?)?))),
-        )
-    };
-    let (mut policies, mut new, mut held) = (policies_in(&own), policies_in(&saved), Vec::new());
+    let mut policies = policies_in(&own, parse);
+    let mut new = policies_in(&saved, parse);
+    let mut held = Vec::new();
     for (name, bucket) in saved["buckets"].as_object_mut().into_iter().flatten() {
         if reused.contains(name) {
             policies.entry(name.clone()).or_default();

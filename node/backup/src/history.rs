@@ -1,10 +1,10 @@
-//! Restores the versions of one key, with the mirror's planner and writer. It removes none.
+//! Restores the versions of one key, with the mirror's planner and writer. It removes none, and hides no current object.
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use holdfast::{Client, Code, VersionInfo};
+use holdfast::{Client, Code, LockChange, VersionInfo};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::head::Head;
-use holdfast_core::mirror::{Likeness, Removals, Step, plan};
+use holdfast_core::mirror::{Likeness, Removals, Step, plan, take_hiding};
 use holdfast_core::versions::{Lock, Retention, VersionId};
 use node_mirror::{Item, Place, write_version};
 use tokio::sync::mpsc;
@@ -12,17 +12,28 @@ use tokio::time::Instant;
 
 use crate::archive::Archive;
 use crate::bucket_settings::Imported;
+use crate::edits::{differences, lacking_lock};
 use crate::error::Error;
+use crate::exposure::Exposure;
 use crate::manifest::Entry;
 use crate::progress::Meter;
 use crate::restore::RestoreOptions;
+use crate::unfinished::Unfinished;
 use crate::window::{Window, is_small};
 
 pub(crate) enum Outcome {
     Restored,
+    /// The cluster had the version, and has got its saved lock.
+    Locked,
     Unchanged,
     /// The cluster has a later version, which stays.
     Newer,
+    /// The cluster has the version with these [`differences`], which stay.
+    Edited(Vec<&'static str>),
+    /// It is a delete marker that would hide the cluster's object, or was deleted by such a marker.
+    Undeleted,
+    /// It was private, and anybody could read it now.
+    Withheld,
     Failed(String),
 }
 
@@ -37,6 +48,8 @@ pub(crate) struct Histories<'a> {
     /// The settings that are imported after the objects, and when they were rehearsed.
     pub(crate) settings: &'a Imported,
     pub(crate) began: Instant,
+    pub(crate) exposure: Exposure,
+    pub(crate) unfinished: Unfinished,
 }
 
 /// How an entry is written.
@@ -58,42 +71,113 @@ impl Histories<'_> {
     ) -> Result<Vec<(Outcome, Entry)>, Error> {
         saved.reverse();
         there.reverse();
-        let current =
-            there.last().filter(|top| !top.delete_marker).map(|top| Entry::of(&saved[0].bucket, top.clone()));
-        let own_ids = Vec::from_iter(there.iter().map(|version| id_of(&version.version_id)));
-        let saved_ids = Vec::from_iter(saved.iter().map(|entry| Some(id_of(entry.id()))));
-        let source = Vec::from_iter(saved.iter().map(|entry| self.item(entry)));
+        let mut outcomes = Vec::new();
+        for entry in &saved {
+            outcomes.push(self.compare(entry, &mut there).await?);
+        }
+        let newest = saved.last().expect("a key has an entry");
+        let current = there.last().filter(|top| !top.delete_marker);
+        let current = current.map(|top| Entry::of(&newest.bucket, top.clone()));
         let mut target = Vec::from_iter(there.into_iter().map(Item::listed));
+        if saved.len() > 1 || newest.version_id.is_some() {
+            self.continue_history(&saved, &mut target, &mut outcomes).await?;
+        }
+        let outcome = outcomes.last_mut().expect("each entry has one");
+        match (&current, &*outcome) {
+            _ if newest.is_marker() => {}
+            (_, Outcome::Restored | Outcome::Withheld | Outcome::Failed(_)) => {}
+            (Some(current), Outcome::Locked) if is_same(current, newest) => {}
+            (Some(current), _) if is_same(current, newest) => *outcome = Outcome::Unchanged,
+            (Some(current), Outcome::Edited(_)) if !self.replaces(newest, current) => {}
+            (Some(current), _) if !self.replaces(newest, current) => *outcome = Outcome::Newer,
+            _ => *outcome = self.put(newest, Write::OnTop, &mut target).await?,
+        }
+        Ok(outcomes.into_iter().zip(saved).collect())
+    }
+
+    /// What becomes of an entry unless it is written. With `overwrite`, its version in `there` gets the lock that it lacks.
+    async fn compare(&self, entry: &Entry, there: &mut [VersionInfo]) -> Result<Outcome, Error> {
+        let is_copy = |version: &&mut VersionInfo| {
+            id_of(&version.version_id) == id_of(entry.id())
+                && self.item(entry).likeness(&Item::listed((*version).clone())) != Likeness::Other
+        };
+        let Some(copy) = there.iter_mut().find(is_copy) else { return Ok(Outcome::Newer) };
+        let lacking = lacking_lock(&copy.info.headers, &entry.attributes, self.now_unix_ms());
+        let lacking = lacking.filter(|_| self.options.overwrite);
+        if let Some(lock) = lacking
+            && let Err(error) = self.add_lock(&entry.bucket, copy, lock).await
+        {
+            return refused(error);
+        }
+        let edits = differences(&copy.info.headers, &entry.attributes);
+        Ok(match lacking {
+            _ if !edits.is_empty() => Outcome::Edited(edits),
+            Some(_) => Outcome::Locked,
+            None => Outcome::Unchanged,
+        })
+    }
+
+    async fn add_lock(
+        &self,
+        bucket: &str,
+        copy: &mut VersionInfo,
+        lock: Lock,
+    ) -> Result<(), holdfast::Error> {
+        if !self.options.dry_run {
+            let mut change = LockChange::default();
+            change.version_id = Some(copy.version_id.clone());
+            change.retention = lock.retention.map(Some);
+            change.legal_hold = lock.legal_hold;
+            let locked = self.client.set_lock(bucket, &copy.info.key, change, Default::default()).await?;
+            copy.info.version = locked.info.version;
+        }
+        let before = Lock::of(&copy.info.headers);
+        let after = Lock {
+            retention: lock.retention.or(before.retention),
+            legal_hold: lock.legal_hold.or(before.legal_hold),
+        };
+        after.set(&mut copy.info.headers);
+        Ok(())
+    }
+
+    /// Adds the saved versions that follow the newest one of `target`.
+    async fn continue_history(
+        &self,
+        saved: &[Entry],
+        target: &mut Vec<Item>,
+        outcomes: &mut [Outcome],
+    ) -> Result<(), Error> {
+        let newest = saved.last().expect("a key has an entry");
+        let source = Vec::from_iter(saved.iter().map(|entry| self.item(entry)));
+        let saved_ids = Vec::from_iter(saved.iter().map(|entry| Some(id_of(entry.id()))));
+        let own_ids = Vec::from_iter(target.iter().map(Item::id));
         let likeness = |from: usize, at: usize| source[from].likeness(&target[at]);
-        let mut outcomes = Vec::from_iter((0..saved.len()).map(|from| {
-            let at = own_ids.iter().position(|id| Some(*id) == saved_ids[from]);
-            if at.is_some_and(|at| likeness(from, at) != Likeness::Other) {
-                Outcome::Unchanged
-            } else {
-                Outcome::Newer
-            }
+        let steps = plan(&saved_ids, &own_ids, likeness, Removals::Off);
+        let mut appended = Vec::from_iter(steps.into_iter().map(|step| match step {
+            Step::Append { from } => from,
+            _ => unreachable!("a plan without removals only appends"),
         }));
-        let has_history = saved.len() > 1 || saved[0].version_id.is_some();
-        let steps =
-            if has_history { plan(&saved_ids, &own_ids, likeness, Removals::Off) } else { Vec::new() };
-        for step in steps {
-            let Step::Append { from } = step else { unreachable!("a plan without removals only appends") };
-            outcomes[from] = self.put(&saved[from], Write::Continuing, &mut target).await?;
+        let was_begun = self.unfinished.was_begun(newest);
+        if target.last().is_some_and(Item::is_current) && !was_begun {
+            for from in take_hiding(&mut appended, |from| saved[from].is_marker()) {
+                outcomes[from] = Outcome::Undeleted;
+            }
+        }
+        let covers_object = appended.iter().skip(1).any(|from| saved[*from].is_marker());
+        let is_recorded = (was_begun || covers_object) && !self.options.dry_run;
+        if is_recorded && !was_begun {
+            self.unfinished.begin(newest).await?;
+        }
+        for from in appended {
+            outcomes[from] = self.put(&saved[from], Write::Continuing, target).await?;
             if matches!(outcomes[from], Outcome::Newer) {
                 break;
             }
         }
-        if let Some((newest, outcome @ (Outcome::Newer | Outcome::Unchanged))) =
-            saved.last().zip(outcomes.last_mut())
-            && !newest.is_marker()
-        {
-            *outcome = match &current {
-                Some(current) if is_same(current, newest) => Outcome::Unchanged,
-                Some(current) if !self.replaces(newest, current) => Outcome::Newer,
-                _ => self.put(newest, Write::OnTop, &mut target).await?,
-            };
+        if is_recorded && !outcomes.iter().any(|outcome| matches!(outcome, Outcome::Failed(_))) {
+            self.unfinished.finish(newest).await?;
         }
-        Ok(outcomes.into_iter().zip(saved).collect())
+        Ok(())
     }
 
     fn replaces(&self, entry: &Entry, current: &Entry) -> bool {
@@ -104,21 +188,18 @@ impl Histories<'_> {
 
     /// Adds the copy to `versions`. A write since their listing stays.
     async fn put(&self, entry: &Entry, write: Write, versions: &mut Vec<Item>) -> Result<Outcome, Error> {
+        if self.exposure.would_publish(entry) {
+            return Ok(Outcome::Withheld);
+        }
         let stored = match self.options.dry_run {
             true => self.archive.body(entry).map(drop),
             false => Box::pin(self.upload(entry, write, versions)).await.map(|copy| versions.push(copy)),
         };
-        Ok(match stored {
-            Ok(()) => Outcome::Restored,
-            Err(Error::Cluster(error)) => match error.code() {
-                Code::ConditionFailed(_) => Outcome::Newer,
-                Code::Invalid | Code::TooLarge(_) | Code::Forbidden | Code::QuotaExceeded => {
-                    Outcome::Failed(error.to_string())
-                }
-                _ => return Err(error.into()),
-            },
-            Err(error) => Outcome::Failed(error.to_string()),
-        })
+        match stored {
+            Ok(()) => Ok(Outcome::Restored),
+            Err(Error::Cluster(error)) => refused(error),
+            Err(error) => Ok(Outcome::Failed(error.to_string())),
+        }
     }
 
     async fn upload(&self, entry: &Entry, write: Write, versions: &[Item]) -> Result<Item, Error> {
@@ -156,14 +237,29 @@ impl Histories<'_> {
             && lock.retention.is_none()
             && !entry.is_marker()
         {
-            let now_unix_ms = self.settings.unix_ms + self.began.elapsed().as_millis() as u64;
-            lock.retention =
-                Some(Retention::new(default.mode, now_unix_ms.saturating_add(default.duration_ms)));
+            let until_unix_ms = self.now_unix_ms().saturating_add(default.duration_ms);
+            lock.retention = Some(Retention::new(default.mode, until_unix_ms));
             lock.set(&mut headers);
         }
         let head =
             Head { content_type: entry.content_type.clone(), metadata: entry.metadata.clone(), headers };
         Item::saved(id_of(entry.id()), head, entry.size, entry.blake3.into(), entry.modified_unix_ms)
+    }
+
+    /// By the cluster's clock.
+    fn now_unix_ms(&self) -> u64 {
+        self.settings.unix_ms + self.began.elapsed().as_millis() as u64
+    }
+}
+
+/// The outcome of an entry whose write has failed. Errors if the failure concerns the whole run.
+fn refused(error: holdfast::Error) -> Result<Outcome, Error> {
+    match error.code() {
+        Code::ConditionFailed(_) => Ok(Outcome::Newer),
+        Code::Invalid | Code::TooLarge(_) | Code::Forbidden | Code::QuotaExceeded => {
+            Ok(Outcome::Failed(error.to_string()))
+        }
+        _ => Err(error.into()),
     }
 }
 
@@ -173,8 +269,13 @@ fn id_of(text: &str) -> VersionId {
 
 /// Whether only their times differ, or a default retention that an earlier restore has added.
 fn is_same(current: &Entry, entry: &Entry) -> bool {
-    let mut attributes = current.attributes.clone();
-    attributes.retain(|name, _| name != Attribute::RETENTION.name || entry.attributes.contains_key(name));
-    (current.blake3, &current.content_type, &current.metadata, &current.headers, &attributes)
-        == (entry.blake3, &entry.content_type, &entry.metadata, &entry.headers, &entry.attributes)
+    let fixed = |entry: &Entry| {
+        let mut attributes = entry.attributes.clone();
+        attributes.retain(|name, _| Attribute::EDITABLE.iter().all(|editable| editable.name != name));
+        attributes
+    };
+    (current.blake3, &current.content_type, &current.metadata, &current.headers)
+        == (entry.blake3, &entry.content_type, &entry.metadata, &entry.headers)
+        && fixed(current) == fixed(entry)
+        && differences(&current.attributes, &entry.attributes).is_empty()
 }

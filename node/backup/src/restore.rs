@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use crate::archive::Archive;
 use crate::bucket_settings::{self, Imported, ParseConfig};
 use crate::error::Error;
+use crate::exposure::Exposure;
 use crate::folder::unix_ms;
 use crate::history::{Histories, Outcome};
 use crate::later::Chosen;
@@ -25,6 +26,7 @@ use crate::progress::{Meter, Observer};
 use crate::scope::Scope;
 use crate::sharing::SharingKind;
 use crate::strictest::Strictest;
+use crate::unfinished::Unfinished;
 use crate::window::{OBJECTS_MAX, Window};
 use crate::witnesses::Witnesses;
 
@@ -37,6 +39,8 @@ pub struct RestoreOptions {
     pub overwrite: bool,
     /// Also with settings that widen access or delete sooner.
     pub loosen_settings: bool,
+    /// Also the objects that were private, and that the bucket's present settings let anybody read.
+    pub publish: bool,
     /// Also its grants, including those that were revoked since.
     pub grants: bool,
     /// Also its share links, including those that were revoked since.
@@ -57,10 +61,12 @@ pub struct Restored {
     pub restored_bytes: u64,
     /// Objects that the cluster had as they are in the backup.
     pub unchanged: u64,
-    /// Objects that it has left alone, because the cluster has a later version.
+    /// Objects that it has left alone, because the cluster has a later version, or another lock, ACL or tags.
     pub newer: u64,
-    /// Objects that are damaged in the backup, or that the cluster has refused.
+    /// Objects that are damaged in the backup, that the cluster has refused, or that are withheld.
     pub failed: u64,
+    /// By bucket, the objects that are left out for lack of [`RestoreOptions::publish`].
+    pub withheld: BTreeMap<String, u64>,
     /// Each bucket, issuer and access key.
     pub settings: Vec<ImportedSetting>,
     /// By the name of such an item: how the backup's settings differ from those that the cluster had.
@@ -110,6 +116,11 @@ pub async fn restore(
         dated_unix_ms_max: summary.finished_unix_ms.min(unix_ms(SystemTime::now())) + SKEW_MS_MAX,
         settings: &imported,
         began: Instant::now(),
+        exposure: match options.publish {
+            true => Exposure::default(),
+            false => Exposure::read(client, archive, scope.parts().0, parse).await?,
+        },
+        unfinished: Unfinished::read(client).await?,
     };
     let restorer = Restorer { client, histories, options, meter: &meter, policies: &imported.policies };
     let mut done = restorer.restore_all(archive, scope).await?;
@@ -281,35 +292,55 @@ impl Restorer<'_> {
             .try_buffer_unordered(OBJECTS_MAX);
         let outcomes = keys.map_ok(|done| stream::iter(done.into_iter().map(Ok::<_, Error>))).try_flatten();
         let (mut outcomes, mut done) = (pin!(outcomes), Restored::default());
-        let observer = self.meter.observer;
         while let Some((outcome, entry)) = outcomes.try_next().await? {
-            match outcome {
-                Outcome::Restored => {
-                    (done.restored, done.restored_bytes) =
-                        (done.restored + 1, done.restored_bytes + entry.size);
-                    done.expiring += u64::from(self.is_expired(&entry));
-                    if self.options.dry_run {
-                        observer.on_planned(&entry.name());
-                    }
-                }
-                Outcome::Unchanged => done.unchanged += 1,
-                Outcome::Newer => {
-                    done.newer += 1;
-                    observer.on_warning(&match entry.version_id {
-                        None => format!("{} is newer in the cluster, and stays", entry.name()),
-                        Some(_) => {
-                            format!("{} is left out: the key has later versions in the cluster, or had them before a purge", entry.name())
-                        }
-                    });
-                }
-                Outcome::Failed(why) => {
-                    done.failed += 1;
-                    observer.on_failure(&format!("{}: {why}", entry.name()));
-                }
-            }
+            self.count(outcome, &entry, &mut done);
             self.meter.on_object();
         }
+        for (bucket, count) in &done.withheld {
+            self.meter.observer.on_failure(&format!(
+                "{count} objects of bucket {bucket} are left out: they were private in this generation, and anybody could read \
+                 them now. Make the bucket private, or add --publish"
+            ));
+        }
         Ok(done)
+    }
+
+    /// Counts the outcome, and tells of it unless it is as expected.
+    fn count(&self, outcome: Outcome, entry: &Entry, done: &mut Restored) {
+        let observer = self.meter.observer;
+        let mut keep = |why: &str| {
+            done.newer += 1;
+            observer.on_warning(&format!("{} {why}", entry.name()));
+        };
+        match outcome {
+            Outcome::Restored | Outcome::Locked => {
+                done.restored += 1;
+                done.restored_bytes += if matches!(outcome, Outcome::Locked) { 0 } else { entry.size };
+                done.expiring += u64::from(self.is_expired(entry));
+                if self.options.dry_run {
+                    observer.on_planned(&entry.name());
+                }
+            }
+            Outcome::Unchanged => done.unchanged += 1,
+            Outcome::Newer if entry.version_id.is_none() => keep("is newer in the cluster, and stays"),
+            Outcome::Newer => {
+                keep("is left out: the key has later versions in the cluster, or had them before a purge");
+            }
+            Outcome::Edited(edits) => {
+                keep(&format!("stays as it is in the cluster, where it {}", edits.join(", and ")));
+            }
+            Outcome::Undeleted => {
+                keep("is left out: the backup has the key as deleted, and its object in the cluster stays");
+            }
+            Outcome::Withheld => {
+                done.failed += 1;
+                *done.withheld.entry(entry.bucket.clone()).or_default() += 1;
+            }
+            Outcome::Failed(why) => {
+                done.failed += 1;
+                observer.on_failure(&format!("{}: {why}", entry.name()));
+            }
+        }
     }
 
     fn is_expired(&self, entry: &Entry) -> bool {

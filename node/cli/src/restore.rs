@@ -30,6 +30,9 @@ pub struct Restore {
     /// With --overwrite, also restore bucket settings that widen access or delete sooner
     #[arg(long, requires = "overwrite")]
     loosen_settings: bool,
+    /// Also restore objects that were private, and that their bucket's present settings let anybody read
+    #[arg(long)]
+    publish: bool,
     /// Also restore grants, including any that were revoked since the backup
     #[arg(long)]
     grants: bool,
@@ -43,7 +46,7 @@ pub struct Restore {
     #[arg(long)]
     dry_run: bool,
     /// Only check the generation's files against their BLAKE3. Needs no cluster
-    #[arg(long, conflicts_with_all = ["overwrite", "dry_run", "grants", "links"])]
+    #[arg(long, conflicts_with_all = ["overwrite", "dry_run", "publish", "grants", "links"])]
     verify: bool,
     /// Print JSON
     #[arg(long)]
@@ -69,6 +72,7 @@ impl Restore {
             scope,
             overwrite: self.overwrite,
             loosen_settings: self.loosen_settings,
+            publish: self.publish,
             grants: self.grants,
             links: self.links,
             credentials_from: self.credentials_from.clone(),
@@ -122,7 +126,12 @@ impl Restore {
             HumanBytes(done.restored_bytes)
         );
         if *newer > 0 {
-            text += &format!("; kept {newer} that are newer in the cluster, which --overwrite replaces");
+            text += &format!("; kept {newer} that are newer in the cluster, or differ there");
+            text += if self.overwrite {
+                ""
+            } else {
+                ": --overwrite restores a key's newest object and its locks"
+            };
         }
         text + "\n"
     }

@@ -3,6 +3,7 @@
 use holdfast::{ObjectInfo, Version, VersionInfo};
 use holdfast_core::attribute::Attribute;
 use holdfast_core::head::{HasHead as _, Head};
+use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::mirror::Likeness;
 use holdfast_core::record::CONTENT_TYPE_DEFAULT;
 use holdfast_core::versions::{Lock, Retention, VersionId};
@@ -77,6 +78,16 @@ impl Item {
         }
     }
 
+    /// Its id in its cluster.
+    pub fn id(&self) -> VersionId {
+        self.id.unwrap_or_default()
+    }
+
+    /// Whether it is the current object of a cluster's key, and so no delete marker.
+    pub fn is_current(&self) -> bool {
+        self.current.is_some()
+    }
+
     pub(crate) fn lock(&self) -> Lock {
         Lock::of(&self.head.headers)
     }
@@ -139,7 +150,11 @@ impl Item {
             }
             // A marker keeps no attributes.
             _ if self.is_marker() => copy.is_marker() && self.modified_unix_ms <= copy.modified_unix_ms,
-            _ => self.size == copy.size && copy.head.headers.get(ORIGIN) == Some(&self.fingerprint()),
+            _ => {
+                self.size == copy.size
+                    && copy.head.headers.get(ORIGIN) == Some(&self.fingerprint())
+                    && !self.has_other_head(copy)
+            }
         };
         let is_edited = self.is_held() != copy.is_held()
             || [Attribute::TAGS, Attribute::RETENTION, Attribute::ACL]
@@ -150,6 +165,16 @@ impl Item {
             true => Likeness::Same,
             false => Likeness::Other,
         }
+    }
+
+    /// Whether a version of an S3 source is known to have another type, metadata or headers than its copy in a cluster. A store
+    /// may rewrite those without a new ETag or time, so the fingerprint does not show it.
+    pub(crate) fn has_other_head(&self, copy: &Self) -> bool {
+        let is_known = self.blake3.is_none() && self.is_described && copy.blake3.is_some();
+        let is_same = self.content_type() == copy.content_type()
+            && self.head.metadata == copy.head.metadata
+            && STORED_HEADERS.iter().all(|name| self.head.headers.get(*name) == copy.head.headers.get(*name));
+        is_known && !is_same
     }
 
     /// The record of a link or grant has none, and its copy gets the default.

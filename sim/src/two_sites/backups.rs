@@ -118,6 +118,7 @@ impl History {
             overwrite: random.one_in(2),
             grants: random.one_in(4),
             links: random.fork("links").one_in(4),
+            publish: random.fork("publish").one_in(2),
             ..Default::default()
         };
         let before = site.objects().await?;
@@ -149,13 +150,21 @@ impl History {
             site.released.extend(stored.body);
         }
         site.released.retain(|body| !left.contains(body));
+        check_none_hidden(&before, &after)?;
         if is_new {
             ensure(after == chosen.onwards[0].objects, "equal", || {
                 format!("{after:?} were restored of {:?}", chosen.onwards[0].objects)
             })?;
             site.known.extend(self.backups.0.iter().flat_map(|generation| &generation.known));
         } else {
-            self.record.public.extend(bodies(&site.published().await?));
+            let published = site.published().await?;
+            for stored in published.iter().filter(|_| !options.publish) {
+                let was_public = stored.body.is_none_or(|body| self.record.public.contains(&body));
+                ensure(was_public, "published", || {
+                    format!("a restore has published the private {stored:?}")
+                })?;
+            }
+            self.record.public.extend(bodies(&published));
         }
         for item in done
             .settings
@@ -172,6 +181,15 @@ impl History {
         }
         self.record.check_withdrawals(site).await
     }
+}
+
+/// A key that had a current object before a restore has one after it.
+fn check_none_hidden(before: &[Stored], after: &[Stored]) -> Checked {
+    let is_live = |stored: &&Stored| stored.is_current && stored.body.is_some();
+    before.iter().filter(is_live).try_for_each(|old| {
+        let stays = after.iter().filter(is_live).any(|new| new.bucket == old.bucket && new.key == old.key);
+        ensure(stays, "lost", || format!("a restore has put a delete marker over {old:?}"))
+    })
 }
 
 async fn run(
