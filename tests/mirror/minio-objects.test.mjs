@@ -8,6 +8,7 @@ import { test } from "node:test";
 
 import { MIB } from "../harness/server.mjs";
 import { within } from "../harness/wait.mjs";
+import { answers } from "../s3/harness/objects.mjs";
 import { assertLeavesBehind, mirrorPolicyWithout, startSides } from "./minio-sides.mjs";
 import { startProxy } from "./s3-store.mjs";
 import { content, history, keysOf, Mirror, s3Side, UNCHANGED } from "./sites.mjs";
@@ -140,6 +141,40 @@ test("the objects of a MinIO", { concurrency: 5 }, async (t) => {
 
     assert.deepEqual(await mirror.pass(), UNCHANGED);
     assert.deepEqual(await history(site, Bucket), copied);
+
+    await minio.s3.deleteObject({ Bucket, Key: "a/b" });
+    assert.equal((await mirror.pass()).deleted, 0);
+    assert.deepEqual(await keysOf(site, Bucket), ["a"]);
+    assert.equal((await history(site, Bucket)).length, copied.length + 1);
+    assert.deepEqual(await mirror.pass(), UNCHANGED);
+  });
+
+  subtest("--compare-tags finds a head that has changed while the ETag and time have not", async () => {
+    const object = { Bucket: "retyped", Key: "k" };
+    const write = async (headers) => {
+      const dated = { ...headers, "x-minio-source-mtime": "2020-01-01T00:00:00Z" };
+      await answers(store.wire().send("PUT", "/retyped/k", { body: "same", headers: dated }), "200");
+    };
+    const mirror = inward("retyped");
+    await minio.s3.createBucket({ Bucket: "retyped" });
+    await write({ "content-type": "text/plain" });
+    await mirror.pass();
+    await write({ "content-type": "text/csv", "cache-control": "no-store", "x-amz-meta-owner": "ann" });
+    assert.equal((await mirror.pass(0, "--compare-tags")).copied, 1);
+    await assertSame(object);
+    assert.deepEqual(await mirror.pass(0, "--compare-tags"), UNCHANGED);
+  });
+
+  subtest("a proxy's 404 does not pass for a bucket without versions", async () => {
+    const Bucket = "misrouted";
+    await minio.s3.createBucket({ Bucket, ObjectLockEnabledForBucket: true });
+    for (const Body of ["one", "two"]) await put(minio, Bucket, "k", { Body });
+    let isMisrouted = false;
+    const mirror = inward(Bucket, await startProxy(site.scope, minio, (_method, _key, query) => isMisrouted && /[?&]versioning\b/.test(query) && "blocked"));
+    await mirror.pass();
+    isMisrouted = true;
+    assert.match(await mirror.exits(1, "--skip=settings"), /may be a proxy's/);
+    assert.deepEqual(await history(site, Bucket), await history(minio, Bucket));
   });
 
   subtest("parts and checksums are described as at the source", async () => {

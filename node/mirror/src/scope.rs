@@ -24,8 +24,11 @@ pub(crate) async fn wanted_pairs(run: &Run, is_start: bool) -> Result<Vec<Pair>>
             !names.contains(&pair.from) && !sources.contains_key(&pair.to)
         };
         let searches = is_start && (pairs.is_empty() || pairs.iter().any(|pair| is_missing(pair, &names)));
-        if searches && run.source.is_cluster() && run.target.is_cluster() {
-            let gone = gone_at_source(run, &names, &sources).await?;
+        if searches {
+            let gone = match run.source.is_cluster() && run.target.is_cluster() {
+                true => gone_at_source(run, &names, &sources).await?,
+                false => orphaned_standbys(run, &names).await?,
+            };
             let is_crowded = names.len() + gone.len() > BUCKETS_MAX;
             for bucket in gone {
                 // The emptied standby of a deleted bucket has nothing left to follow.
@@ -38,11 +41,13 @@ pub(crate) async fn wanted_pairs(run: &Run, is_start: bool) -> Result<Vec<Pair>>
             }
         }
         if let Some(pair) = pairs.iter().find(|pair| is_missing(pair, &names)) {
-            return Err(Kind::Invalid.because(format!("the source has no bucket {}", pair.from)));
+            return Err(no_bucket(pair));
         }
         if pairs.is_empty() {
             pairs.extend(names.into_iter().map(|name| Pair { from: name.clone(), to: name }));
         }
+    } else if is_start {
+        check_named(run, &pairs).await?;
     }
     if pairs.len() > BUCKETS_MAX {
         return Err(Kind::Invalid.because("one mirror takes at most 200 buckets: run several, with --bucket"));
@@ -54,6 +59,47 @@ pub(crate) async fn wanted_pairs(run: &Run, is_start: bool) -> Result<Vec<Pair>>
 pub(crate) async fn sources(run: &Run, pairs: &[Pair]) -> Result<BTreeMap<String, String>> {
     let names = Vec::from_iter(pairs.iter().map(|pair| pair.to.clone()));
     run.target.sources(&names).await.map_err(Error::at_target)
+}
+
+/// Errors if an S3 source lacks a named bucket, unless it has deleted that since the mirror began.
+async fn check_named(run: &Run, pairs: &[Pair]) -> Result<()> {
+    let sources = sources(run, pairs).await?;
+    for pair in pairs.iter().filter(|pair| sources.get(&pair.to) != Some(&run.source_of(pair))) {
+        if run.source.lacks_bucket(&pair.from).await.map_err(Error::at_source)? {
+            return Err(no_bucket(pair));
+        }
+    }
+    Ok(())
+}
+
+fn no_bucket(pair: &Pair) -> Error {
+    Kind::Invalid.because(format!("the source has no bucket {}", pair.from))
+}
+
+/// With S3 on a side: the target's standbys of buckets that the source has deleted. `names` are those that it lists.
+async fn orphaned_standbys(run: &Run, names: &BTreeSet<String>) -> Result<Vec<String>> {
+    let mut gone = Vec::new();
+    for bucket in unless_refused(run.target.buckets().await)? {
+        if names.contains(&bucket) {
+            continue;
+        }
+        let sources = unless_refused(run.target.sources(std::slice::from_ref(&bucket)).await)?;
+        if sources.get(&bucket) == Some(&run.source_id())
+            && (run.source.is_cluster()
+                || run.source.lacks_bucket(&bucket).await.map_err(Error::at_source)?)
+        {
+            gone.push(bucket);
+        }
+    }
+    Ok(gone)
+}
+
+/// An S3 target's access key may lack the right to list buckets, or to read those of other apps.
+fn unless_refused<T: Default>(answer: Result<T>) -> Result<T> {
+    match answer {
+        Err(error) if error.kind == Kind::Unavailable => Err(error.at_target()),
+        answer => Ok(answer.unwrap_or_default()),
+    }
 }
 
 /// The target's buckets that the source has deleted or lost. `names` are those that it has.

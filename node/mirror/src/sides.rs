@@ -116,9 +116,13 @@ impl Sides {
     /// Only the current version of a hidden key is known, so the target keeps those that it has.
     fn keep_history_below(&mut self, hidden: Item) {
         self.source = Vec::from_iter(self.target.iter().map(|copy| Item { is_hidden: true, ..copy.clone() }));
+        if hidden.is_marker() && self.source.last().is_none_or(Item::is_marker) {
+            return;
+        }
         let is_same = |top: &&mut Item| {
             top.attribute(Attribute::ETAG) == hidden.attribute(Attribute::ETAG)
                 && top.modified_unix_ms / 1000 >= hidden.modified_unix_ms / 1000
+                && !hidden.has_other_head(top)
         };
         match self.source.last_mut().filter(is_same) {
             Some(top) if hidden.is_described => take_editable(top, &hidden),

@@ -82,6 +82,10 @@ pub trait Store: Send + Sync {
     async fn trace(&self, _name: Name<'_>) -> Result<Option<Trace>> {
         Ok(None)
     }
+    /// Whether an S3 store says that this bucket does not exist. Its list of buckets may lack others too.
+    async fn lacks_bucket(&self, _bucket: &str) -> Result<bool> {
+        Ok(false)
+    }
     /// The creation date of an S3 bucket, if the credentials may see it.
     async fn created(&self, _bucket: &str) -> Result<Option<String>> {
         Ok(None)

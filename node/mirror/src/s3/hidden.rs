@@ -8,19 +8,30 @@ use holdfast_core::attribute::Attribute;
 use holdfast_core::versions::VersionId;
 use rusty_s3::Method;
 
-use super::http::{Endpoint, header, if_there};
+use super::http::{Endpoint, header};
 use super::list::list;
+use super::refusal::Refusal;
 use crate::error::{Kind, Result};
 use crate::item::Item;
+use crate::run::unix_ms;
 use crate::store::Name;
 
-/// The current version of a key that a listing lacks. Errors if it exists and no other key hides it: then the listing was wrong.
+/// The current version or delete marker of a key that a listing lacks. Errors if it exists and no other key hides it: then the listing was wrong.
 pub(super) async fn find(
     endpoint: &Arc<Endpoint>,
     name: Name<'_>,
     has_versions: bool,
 ) -> Result<Option<Item>> {
-    let Some(head) = if_there(endpoint.call(Method::Head, name).send().await)? else { return Ok(None) };
+    let head = match endpoint.call(Method::Head, name).attempt().await? {
+        Ok(head) => head,
+        Err(refusal) if refusal.kind() != Kind::Changed => return Err(refusal.into()),
+        Err(Refusal { marker: Some(handle), .. })
+            if has_versions && is_hidden(endpoint, name, true).await? =>
+        {
+            return Ok(Some(marker(handle)));
+        }
+        Err(_) => return Ok(None),
+    };
     if !is_hidden(endpoint, name, has_versions).await? {
         return Err(Kind::Changed.because("it exists, but is not listed"));
     }
@@ -36,6 +47,19 @@ pub(super) async fn find(
     };
     Attribute::ETAG.set(&mut item.head.headers, Some(header(&head, "etag").trim_matches('"')));
     Ok(Some(item))
+}
+
+/// The store does not tell when the key was deleted. The present keeps an expiry rule from removing its versions too soon.
+fn marker(handle: String) -> Item {
+    let mut item = Item {
+        id: matches!(&*handle, "" | "null").then_some(VersionId::Null),
+        handle,
+        modified_unix_ms: unix_ms(),
+        is_hidden: true,
+        ..Item::default()
+    };
+    Attribute::MARKER.set(&mut item.head.headers, Some("1"));
+    item
 }
 
 async fn is_hidden(endpoint: &Arc<Endpoint>, (bucket, key): Name<'_>, has_versions: bool) -> Result<bool> {

@@ -258,11 +258,11 @@ impl Call {
         parse(self.send().await?.body())
     }
 
-    /// The document of a subresource. `None`: it is not set, or the store lacks it.
+    /// The document of a subresource. `None`: it is not set, or the store lacks it or the bucket.
     pub(super) async fn document(self) -> Result<Option<Bytes>> {
         match self.attempt().await? {
             Ok(answer) => Ok(Some(answer.into_body())),
-            Err(refusal) if refusal.means_unset() => Ok(None),
+            Err(refusal) if refusal.means_unset() || refusal.lacks_bucket() => Ok(None),
             Err(refusal) => Err(refusal.into()),
         }
     }
@@ -318,7 +318,9 @@ impl Call {
                     continue;
                 }
                 None if matches!(refusal.status, 400 | 401 | 403) && endpoint.renew(&credentials) => continue,
-                None if refusal.kind() != Kind::Unavailable => return Ok(Err(refusal)),
+                None if refusal.kind() != Kind::Unavailable || refusal.is_proxy_404() => {
+                    return Ok(Err(refusal));
+                }
                 None if refusal.is_unreadable() && attempts >= UNREADABLE_ATTEMPTS_MAX => {
                     return Ok(Err(refusal));
                 }

@@ -12,7 +12,7 @@ use rusty_s3::Method;
 use serde::Deserialize;
 
 use super::GOOGLE;
-use super::http::Endpoint;
+use super::http::{Endpoint, parse};
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
 use crate::store::{Listing, Name};
@@ -76,7 +76,7 @@ struct Order {
     begun: Option<String>,
 }
 
-/// All under a prefix.
+/// All under a prefix. A missing bucket is empty.
 pub(super) fn list<'a>(
     endpoint: &'a Arc<Endpoint>,
     (bucket, prefix): Name<'a>,
@@ -100,7 +100,13 @@ pub(super) fn list<'a>(
             }
             false => call.query("list-type", 2).optional("continuation-token", token),
         };
-        let (entries, next) = call.parsed::<Page>().await?.read()?;
+        let answer = match call.attempt().await? {
+            Err(refusal) if refusal.lacks_bucket() && position == Some(Position::default()) => {
+                return Ok(None);
+            }
+            answer => answer?,
+        };
+        let (entries, next) = parse::<Page>(answer.body())?.read()?;
         if next == position || next == Some(Position::default()) {
             return Err(Kind::Invalid.because("a truncated listing does not name its next page"));
         }

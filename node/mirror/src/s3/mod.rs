@@ -224,7 +224,7 @@ impl S3 {
         Ok(answer.buckets.into_iter().flat_map(|all| all.bucket).collect())
     }
 
-    /// Without the heads. A target's missing bucket is empty.
+    /// Without the heads. A missing bucket is empty.
     fn keys<'a>(&'a self, bucket: &'a str, page_size: u32) -> Listing<'a> {
         let listing = async move {
             let has_versions =
@@ -233,11 +233,7 @@ impl S3 {
             self.histories.lock().insert(bucket.to_owned(), History { has_versions, has_lock });
             Ok(list::list(&self.endpoint, (bucket, ""), has_versions, page_size))
         };
-        let is_wanted = |next: &Result<(String, Item)>| match next {
-            Ok((key, _)) => !is_reserved(key),
-            Err(error) => !self.is_target || error.kind != Kind::Changed,
-        };
-        listing.try_flatten_stream().filter(move |next| ready(is_wanted(next))).boxed()
+        listing.try_flatten_stream().try_filter(|(key, _)| ready(!is_reserved(key))).boxed()
     }
 
     async fn head(&self, name: Name<'_>) -> Result<Option<Item>> {
@@ -278,6 +274,14 @@ impl Store for S3 {
 
     async fn buckets(&self) -> Result<Vec<String>> {
         Ok(self.listed_buckets().await?.into_iter().map(|bucket| bucket.name).collect())
+    }
+
+    async fn lacks_bucket(&self, bucket: &str) -> Result<bool> {
+        let call = self.endpoint.call(Method::Get, (bucket, "")).query("list-type", 2).query("max-keys", 1);
+        match call.attempt().await? {
+            Err(refusal) if refusal.kind() == Kind::Unavailable => Err(refusal.into()),
+            answer => Ok(answer.is_err_and(|refusal| refusal.lacks_bucket())),
+        }
     }
 
     async fn created(&self, bucket: &str) -> Result<Option<String>> {
@@ -351,7 +355,7 @@ impl Store for S3 {
     }
 
     async fn config_of(&self, bucket: &str) -> Result<&'static str> {
-        // It errors if there is no such bucket.
+        // It errors if the access key may not list the bucket.
         self.is_empty(bucket).await.map_err(|error| error.about(bucket))?;
         Ok(match &*self.setting(bucket, "versioning").await?.status {
             "" => "",
@@ -365,6 +369,9 @@ impl Store for S3 {
         let is_like_minio =
             *self.is_like_minio.get_or_try_init(|| admin::is_like_minio(&self.endpoint)).await?;
         let mut settings = SettingsReader::new(&self.endpoint, bucket, is_like_minio).read().await?;
+        if !settings.unread.is_empty() && self.lacks_bucket(bucket).await? {
+            settings = SourceSettings::default();
+        }
         settings.may_hide_keys = is_like_minio;
         if is_like_minio {
             settings.bucket.attributes.insert(DROPS_SLASH.to_owned(), String::new());

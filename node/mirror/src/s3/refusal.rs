@@ -20,6 +20,9 @@ pub(super) struct Refusal {
     pub(super) message: String,
     /// The bucket's, if the store names it.
     pub(super) region: String,
+    /// The version id of the delete marker that a HEAD has met.
+    #[serde(skip)]
+    pub(super) marker: Option<String>,
 }
 
 impl Refusal {
@@ -30,6 +33,8 @@ impl Refusal {
             json.or_else(|_| quick_xml::de::from_reader(&**answer.body())).unwrap_or_default();
         refusal.is_bare = answer.body().is_empty();
         refusal.status = answer.status().as_u16();
+        let is_marker = header(answer, "x-amz-delete-marker") == "true";
+        refusal.marker = is_marker.then(|| header(answer, "x-amz-version-id").to_owned());
         let region = header(answer, "x-amz-bucket-region");
         if !region.is_empty() {
             region.clone_into(&mut refusal.region);
@@ -39,6 +44,7 @@ impl Refusal {
 
     pub(super) fn kind(&self) -> Kind {
         match (self.status, &*self.code) {
+            _ if self.is_proxy_404() => Kind::Unavailable,
             (404 | 412 | 416, _) => Kind::Changed,
             (_, "InvalidObjectState") => Kind::Invalid,
             (401 | 403, _) => Kind::Denied,
@@ -55,6 +61,7 @@ impl Refusal {
     /// `InvalidArgument` to every subresource that it lacks.
     pub(super) fn means_unset(&self) -> bool {
         match (self.status, &*self.code) {
+            _ if self.is_proxy_404() => false,
             (_, "NoSuchBucket" | "NoSuchKey" | "NoSuchVersion") => false,
             (404 | 405 | 501, _) => true,
             (400, code) => {
@@ -78,6 +85,16 @@ impl Refusal {
             || self.status == 400 && ["", "NotImplemented", "InvalidArgument"].contains(&&*self.code)
     }
 
+    /// Whether the store has said that the bucket does not exist.
+    pub(super) fn lacks_bucket(&self) -> bool {
+        self.code == "NoSuchBucket"
+    }
+
+    /// Whether it is a 404 with a page in place of S3's error, as from a proxy that has lost its route. It proves no absence.
+    pub(super) fn is_proxy_404(&self) -> bool {
+        self.status == 404 && self.code.is_empty() && !self.is_bare
+    }
+
     /// MinIO answers so for a corrupt object, and asks for a minute's pause as if it were busy.
     pub(super) fn is_unreadable(&self) -> bool {
         self.code == "SlowDownRead"
@@ -90,6 +107,7 @@ impl From<Refusal> for Error {
         let hint = match (status, &**code) {
             (_, "InvalidObjectState") => ". It is archived: restore it at the source".to_owned(),
             (_, "SlowDownRead") => ". The object may be corrupt".to_owned(),
+            _ if refusal.is_proxy_404() => ". The answer is not S3's, and may be a proxy's".to_owned(),
             (301 | 307, _) => {
                 format!(". Give the url and the region of the bucket's own endpoint {region:.63}")
             }
