@@ -143,6 +143,8 @@ pub enum Reason {
     Revoked,
     /// The link or grant waits for its folder's rename or delete.
     Suspended,
+    /// The link or grant has moved or changed during the request. Only a new request can succeed.
+    Changed,
     /// The token has none of the known forms.
     UnknownToken,
     /// The caller may read the picture, but not in this size.

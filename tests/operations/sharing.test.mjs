@@ -6,11 +6,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { renamePrefix } from "../../client-wasm/js/dist/folders.js";
 import { Store } from "../../client-wasm/js/dist/inline.js";
 import { Scope } from "../harness/scope.mjs";
 import { bearer, SecuredNode } from "../harness/secured-node.mjs";
 import { binary } from "../harness/settings.mjs";
-import { until } from "../harness/wait.mjs";
+import { until, within } from "../harness/wait.mjs";
 
 const RULES = `[grants]
 email = { claim = "email", verified = "email_verified" }
@@ -97,6 +98,40 @@ test("sharing", async (t) => {
     await assert.rejects(download.arrayBuffer());
     await assert.rejects(ann.get("ann/big/new"), { code: "not-found" });
     await ann.delete("ann/big/film");
+  });
+
+  await t.test("no write lands and no watch shows a file after a revocation was answered", async () => {
+    await ann.put("ann/late/first", "ann's");
+    const grant = await share("ann/late/", { user: "bob" }, "editor");
+    const watch = bob.through(grant).watch("ann/late/")[Symbol.asyncIterator]();
+    assert.equal((await watch.next()).value.objects.length, 1);
+    async function* body() {
+      yield new Uint8Array(1);
+      // The node has to read the grant before it is revoked, and trusts that read for a second.
+      await sleep(100);
+      await ann.grants.revoke(grant.id);
+      await ann.put("ann/late/second", "ann's");
+    }
+    const headers = bearer(`hfa_b_${grant.id}_${node.issuer.token("bob")}`);
+    assert.equal((await fetch(`${node.url}/o/b/ann/late/second`, { method: "PUT", headers, body: body(), duplex: "half" })).status, 403);
+    assert.equal((await ann.head("ann/late/second")).size, 5);
+    await assert.rejects(watch.next(), FORBIDDEN);
+    await ann.deletePrefix("ann/late/");
+  });
+
+  await t.test("a large put ends at once if its grant changes meanwhile", async () => {
+    await ann.put("ann/before/file", "x");
+    const { id } = await share("ann/before/", { user: "bob" }, "editor");
+    async function* body() {
+      yield new Uint8Array(4 << 20);
+      await until("the upload has begun", async () => (await ann.usage("ann/")).uploadBytes > 0);
+      await renamePrefix(ann, "ann/before/", "ann/after/");
+      yield new Uint8Array(4 << 20);
+    }
+    const headers = bearer(`hfa_b_${id}_${node.issuer.token("bob")}`);
+    const put = fetch(`${node.url}/o/b/ann/before/new`, { method: "PUT", headers, body: body(), duplex: "half" });
+    assert.equal((await within(60_000, "the put", put)).ok, false);
+    await ann.deletePrefix("ann/after/");
   });
 
   await t.test("a folder link opens only its folder, and stays out of the log", async () => {

@@ -501,7 +501,19 @@ impl Authorizer {
         bucket: &BucketName,
     ) -> Result<Arc<Snapshot>, Error> {
         self.confirm_settings(context, bucket).await?;
-        self.settings_for(&context.principal, bucket).await
+        let settings = self.settings_for(&context.principal, bucket).await?;
+        self.confirm_delegation(&context.principal).await?;
+        Ok(settings)
+    }
+
+    /// Errors if the caller's grant or share link was revoked or changed before this call. Reads trust its row for a second.
+    pub async fn confirm_delegation(&self, principal: &Principal) -> Result<(), Error> {
+        if let (Some(authenticator), Some(identity)) = (&self.authenticator, &principal.identity)
+            && let Some(stored) = &identity.stored
+        {
+            Box::pin(stored.recheck(authenticator, &self.settings.last_known(), &identity.caller)).await?;
+        }
+        Ok(())
     }
 
     /// Errors if only a mirror may change the bucket's links and grants.

@@ -9,7 +9,7 @@ use futures_util::future::{Either, ready};
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use holdfast_core::condition::Condition;
-use holdfast_core::error::{Code, Error};
+use holdfast_core::error::{Code, Error, Reason};
 use holdfast_core::hash_tree::{CHUNK_BYTES, ChunkHasher, Hash, HashTree};
 use holdfast_core::ids::{ObjectName, OpId, UploadId};
 use holdfast_core::record::Record;
@@ -202,6 +202,7 @@ async fn with_retries<F: Future<Output = Result<Hash, Error>>>(write: impl Fn() 
     let until = Instant::now() + CHUNK_PATIENCE;
     loop {
         match write().await {
+            Err(error) if error.reason == Some(Reason::Changed) => return Err(error),
             Err(error) if error.code.is_transient() && Instant::now() + CHUNK_PAUSE < until => {}
             written => return written,
         }

@@ -30,6 +30,8 @@ pub(crate) struct InUse {
     pub(crate) delegation: Arc<Delegation>,
     /// When the latest read of its row began.
     read_at: Mutex<Instant>,
+    /// Lets the items of a batch share one read.
+    rechecking: tokio::sync::Mutex<()>,
 }
 
 /// The grant in `hfa_BUCKET_ID_TOKEN`, and the token proper.
@@ -139,20 +141,26 @@ impl InUse {
         }
         let row = read.row.ok_or_else(revoked)?;
         let delegation = Arc::new(row.delegation()?);
-        Ok((row, Self { id: id.to_owned(), delegation, read_at }))
+        Ok((row, Self { id: id.to_owned(), delegation, read_at, rechecking: Default::default() }))
     }
 
     pub(crate) fn is_fresh(&self) -> bool {
         self.read_at.lock().elapsed() < FRESH_FOR
     }
 
-    /// Reads the row again, for a request that has waited in a queue, or for a running transfer or watch.
+    /// Errors if the row has changed before this call. It is for a write, for a request that has waited in a queue, and for a
+    /// running transfer or watch.
     pub(crate) async fn recheck(
         &self,
         authenticator: &Authenticator,
         settings: &Snapshot,
         holder: &Caller,
     ) -> Result<(), Error> {
+        let called_at = Instant::now();
+        let _alone = self.rechecking.lock().await;
+        if *self.read_at.lock() >= called_at {
+            return Ok(());
+        }
         let named = (&*self.delegation.bucket, &*self.id);
         let is_grant = self.delegation.is_grant();
         let latest = if is_grant {
@@ -166,7 +174,7 @@ impl InUse {
         if latest.delegation != self.delegation {
             let message =
                 format!("the {} has moved or changed during this request: retry", noun(&self.delegation));
-            return Err(Error::owned(Code::Unavailable, message));
+            return Err(Error::owned(Code::Unavailable, message).because(Reason::Changed));
         }
         *self.read_at.lock() = latest.read_at.into_inner();
         Ok(())

@@ -187,7 +187,11 @@ impl Session {
         if self.watches.settings.data_key() != self.data_key {
             return Err(Error::new(Code::Unavailable, "the data keys have changed: present the token again"));
         }
-        if let Err(error) = check(&self.watches, &self.context, query).await {
+        let mut checked = check(&self.watches, &self.context, query).await;
+        if checked.is_ok() && message.is_some() {
+            checked = self.watches.authorizer.confirm_delegation(&self.context.principal).await;
+        }
+        if let Err(error) = checked {
             scope.is_refused = true;
             return refusal(&self.context, scope.number, error).map(Some);
         }
