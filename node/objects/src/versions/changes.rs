@@ -5,7 +5,7 @@ use holdfast_core::access::Verb;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{ObjectName, OpId};
-use holdfast_core::record::Record;
+use holdfast_core::record::{Record, State};
 use holdfast_core::term::Version;
 use holdfast_core::versions::{Change, Changed, Edit, Entry, Numbers, VersionId};
 use node_access::authorizer::Intent;
@@ -231,13 +231,14 @@ impl VersionApi<'_> {
             let changed = self.change(operation, condition, Change::Edit(entry.id(), edit.clone())).await?;
             Ok(changed.map(|changed| edited(entry, &edit, changed.version)))
         };
-        let entry = match self.settle(operation, until_current(change).await).await? {
+        let mut entry = match self.settle(operation, until_current(change).await).await? {
             Ok(entry) => entry,
             Err(_) => self.head(name, id).await?,
         };
         if edit.bypasses_governance || edit.legal_hold.is_some() {
             self.context.principal.log_action("set lock", &format!("{name} {}", entry.id()));
         }
+        self.redact(name, &mut entry.object);
         Ok(entry)
     }
 
@@ -346,10 +347,14 @@ impl VersionApi<'_> {
         operation: &Operation,
         result: Result<Record, Error>,
     ) -> Result<Record, Error> {
-        match self.settle(operation, result).await? {
-            Ok(record) => Ok(record),
-            Err(version) => self.api.backend.written(&operation.name, version, self.context.deadline).await,
+        let mut record = match self.settle(operation, result).await? {
+            Ok(record) => record,
+            Err(version) => self.api.backend.written(&operation.name, version, self.context.deadline).await?,
+        };
+        if let State::Object(object) = &mut record.state {
+            self.redact(&operation.name, object);
         }
+        Ok(record)
     }
 
     async fn settle_purge(

@@ -7,6 +7,7 @@ use holdfast_core::access::Verb;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{ObjectKey, ObjectName};
 use holdfast_core::listing::{Keys, Query};
+use holdfast_core::record::Object;
 use holdfast_core::versions::{Entry, VersionId};
 use holdfast_proto::v1;
 use node_access::reach::Reach;
@@ -182,7 +183,7 @@ impl VersionApi<'_> {
                 entry.lock(),
             );
             let due = due.filter(|_| lock.legal_hold != Some(true));
-            self.redact(&key, &mut entry);
+            self.redact(&key.name, &mut entry.object);
             Ok(Some(v1::list_trash_response::Entry {
                 deleted_unix_ms: since_unix_ms,
                 expires_unix_ms: due
@@ -241,8 +242,9 @@ impl VersionApi<'_> {
         Ok(page)
     }
 
-    fn redact(&self, Key { name, .. }: &Key, entry: &mut Entry) {
-        redact(self.authorizer, &self.context.principal, &name.bucket, [(&name.key, &mut entry.object)]);
+    /// Removes what only a caller who may read the object is shown.
+    pub(super) fn redact(&self, name: &ObjectName, object: &mut Object) {
+        redact(self.authorizer, &self.context.principal, &name.bucket, [(&name.key, object)]);
     }
 
     pub(super) async fn check_listing(&self, query: &Query) -> Result<(), Error> {
@@ -270,7 +272,7 @@ impl VersionApi<'_> {
             let key = &keys[at].0;
             let entry = match reader.entry(key, number, false, self.context.deadline).await? {
                 Found::Entry(mut entry) if entry.is_marker() || reach.covers_object(&entry.object) => {
-                    self.redact(key, &mut entry);
+                    self.redact(&key.name, &mut entry.object);
                     Some(Entry { is_current: number == key.current.number, ..*entry })
                 }
                 Found::Lost => None,

@@ -244,3 +244,19 @@ fn no_call_removes_a_locked_version() {
         assert_eq!(admin.get("b", KEY, GetOptions::default()).await.unwrap().body, "complied");
     });
 }
+
+#[test]
+fn an_undelete_shows_no_metadata_to_a_caller_who_may_not_read() {
+    play(async {
+        let bed = Bed::start(1, "trash = '30d'", &[]).await;
+        let metadata = [("patient".to_owned(), "alice".to_owned())];
+        let options = holdfast::PutOptions { metadata: metadata.clone().into(), ..Default::default() };
+        bed.admin.put("b", KEY, "scan", options).await.unwrap();
+        let blind = key_with(&bed, &["create", "history"]).await;
+        for (caller, shown) in [(&blind, &[][..]), (&bed.admin, &metadata[..])] {
+            bed.admin.delete("b", KEY, Default::default()).await.unwrap();
+            let info = caller.undelete("b", KEY, plain()).await.unwrap();
+            assert_eq!(Vec::from_iter(info.metadata), shown);
+        }
+    });
+}
