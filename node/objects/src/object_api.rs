@@ -298,7 +298,14 @@ impl ObjectApi {
         };
         self.check_op_id(context, &put.name, put.op).await?;
         self.authorizer.record_owner(&context.principal, &mut put.object.headers);
-        let record = permit.put(&self.backend, put, context.deadline).await?;
+        // A mismatch of an upload ends the client's operation, so a retry that meets one must find or fence earlier attempts.
+        let retried = put.op.filter(|_| put.retry && upload.is_some()).map(|op| (put.name.clone(), op));
+        let record = match (permit.put(&self.backend, put, context.deadline).await, retried) {
+            (Err(refusal), Some((name, op))) if refusal.code == Code::ChecksumMismatch => {
+                Box::pin(self.backend.settle(&name, Some(op), refusal, context.deadline)).await?
+            }
+            (stored, _) => stored?,
+        };
         if let Some((account, upload)) = self.authorizer.account(&context.principal).zip(upload) {
             self.open_uploads.on_ended(account, upload).await;
         }

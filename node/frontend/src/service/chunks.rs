@@ -1,6 +1,6 @@
 //! The `Chunks` service: large objects, and what a stream of unknown length becomes.
 
-use holdfast_core::error::{Error, Invalid};
+use holdfast_core::error::{Code, Error, Invalid};
 use holdfast_core::hash_tree::CHUNK_BYTES;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::upload::OBJECT_BYTES_MAX;
@@ -39,9 +39,13 @@ impl<O: 'static> ObjectsService<O> {
             put.object.headers.extend(attributes);
             let key = put.name.key.clone();
             let record = self.api.put(context, put).await?;
-            Ok(v1::PutResponse { info: Some(info_for(&context.principal, &key, &record)?) })
+            Ok::<_, Error>(v1::PutResponse { info: Some(info_for(&context.principal, &key, &record)?) })
         };
-        arrival.settle(carried_out.await, |_| false)
+        match carried_out.await {
+            // The put has fenced the operation.
+            Err(error) if retry && error.code == Code::ChecksumMismatch => Err(error),
+            result => arrival.settle(result, |_| false),
+        }
     }
 }
 
