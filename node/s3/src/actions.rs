@@ -44,6 +44,13 @@ pub(crate) fn check(
     }
     let prefix = named_prefix.filter(|_| operation.starts_with("ListObject"));
     let on = key.map(On::Object).or(prefix.map(On::Listing)).unwrap_or(On::Bucket);
+    // These calls are allowed by the actions for bucket policies, as on MinIO, but a `Deny` of their own must hold.
+    if operation.ends_with("Acl") {
+        check_not_denied(caller, operation, bucket, on)?;
+    }
+    if operation == "CreateBucket" && asks_for_public(headers) {
+        check_not_denied(caller, "PutBucketAcl", bucket, on)?;
+    }
     // MinIO takes an object's ACL for a part of its bucket's policy.
     let (operation, on) = match operation {
         "GetObjectAcl" => ("GetBucketPolicy", On::Bucket),
@@ -84,7 +91,7 @@ pub(crate) fn deputy_for(
     {
         actions.extend(["PutBucketObjectLockConfiguration", "PutBucketVersioning"]);
     }
-    if text(headers, "x-amz-acl").is_some_and(|acl| acl.starts_with("public")) {
+    if asks_for_public(headers) {
         actions.push("PutBucketPolicy");
     }
     principal.for_settings(&actions, bucket, On::Bucket)
@@ -128,6 +135,10 @@ pub(crate) fn check_versions(rights: &KeyRights, actions: &str, bucket: &str, on
 /// Whether none of MinIO's canned public policies allows it.
 pub(crate) fn is_private_on_minio(operation: &str) -> bool {
     needs_key(operation) || ["GetObjectAttributes", "GetBucketVersioning"].contains(&operation)
+}
+
+fn asks_for_public(headers: &HeaderMap) -> bool {
+    text(headers, "x-amz-acl").is_some_and(|acl| acl.starts_with("public"))
 }
 
 fn needs_key(operation: &str) -> bool {
