@@ -34,6 +34,7 @@ pub(crate) struct Gate<'a> {
     pub(crate) verifier: Verifier<'a>,
     pub(crate) addressing: &'a Addressing,
     pub(crate) intake: &'a Intake,
+    pub(crate) is_minio: bool,
     pub(crate) connections: Option<&'a ConnectionLimit>,
     /// Held until the response has left.
     pub(crate) admission: &'a mut Admission,
@@ -102,7 +103,7 @@ impl Gate<'_> {
             true => Box::pin(self.completion(&parts, body)).await?.into(),
             false => s3s::Body::http_body_unsync(body),
         };
-        let aside = normalize::request(&mut parts, parameters)?;
+        let aside = normalize::request(&mut parts, parameters, self.is_minio)?;
         parts.extensions.insert(Passed {
             is_signed: signed.is_some(),
             token: signed.map(|signed| signed.key.token),

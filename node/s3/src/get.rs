@@ -145,11 +145,8 @@ fn describe(
         unchanged.set_headers(headers);
         return Err(unchanged);
     }
-    let is_same = |validator| {
-        conditions::matches(validator, object)
-            || Timestamp::parse(TimestampFormat::HttpDate, validator)
-                .is_ok_and(|date| date == timestamp(object.modified_unix_ms))
-    };
+    // A date never matches: two writes in one second have the same, and their bytes must not be joined.
+    let is_same = |validator| conditions::matches(validator, object);
     let range = range.filter(|_| text(&call.headers, "if-range").is_none_or(is_same));
     let whole = attributes::checksum(&object.headers);
     let (bytes, checksum) = match (range, part) {

@@ -184,6 +184,7 @@ impl S3Port {
                 verifier,
                 addressing: &self.addressing,
                 intake: &intake,
+                is_minio: self.backend.options.is_minio,
                 connections,
                 admission: &mut admission,
             };

@@ -42,7 +42,7 @@ pub(crate) struct Aside {
     pub(crate) stored_headers: [String; 5],
 }
 
-pub(crate) fn request(parts: &mut request::Parts, parameters: Parameters) -> S3Result<Aside> {
+pub(crate) fn request(parts: &mut request::Parts, parameters: Parameters, is_minio: bool) -> S3Result<Aside> {
     let headers = &mut parts.headers;
     if ["X-Amz-Signature", "Signature"].iter().any(|name| parameters.get(name).is_some()) {
         lift_parameters(headers, &parameters)?;
@@ -67,8 +67,10 @@ pub(crate) fn request(parts: &mut request::Parts, parameters: Parameters) -> S3R
     for name in DATES {
         rewrite(headers, name, http_date);
     }
+    // AWS reads a plus as a space, and MinIO as itself.
+    let plus = if is_minio { "%2B" } else { "%20" };
     rewrite(headers, "x-amz-copy-source", |source| {
-        Some(utf8_percent_encode(&source.replace('+', "%20"), CONTROLS).to_string())
+        Some(utf8_percent_encode(&source.replace('+', plus), CONTROLS).to_string())
     });
     if parts.uri.query().is_some() {
         let kept = parameters.iter().filter(|(name, value)| is_for_s3s(name, value));

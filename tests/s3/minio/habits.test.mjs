@@ -71,6 +71,12 @@ test("habits", async (t) => {
     assert.deepEqual(await keys("avatars"), []);
   });
 
+  await t.test("a plus in a copy's source is a plus", async () => {
+    for (const key of ["a+b", "a b"]) await answers(native("PUT", key, key), "200");
+    await answers(copy(root, "/files/a+b", "/files/copied"), "200");
+    assert.equal(await stored("copied"), "a+b");
+  });
+
   await t.test("the rest of such a key stays as it is", async () => {
     await answers(root.send("PUT", "/files//odd/a%20b%2B%2541%3F%C3%A4", { body: "odd" }), "200");
     assert.equal(await stored("odd/a b+%41?ä"), "odd");
