@@ -281,6 +281,7 @@ async function ofTokens(t, cluster) {
 
   for (const [cause, caller, fields, outcome = "400 ValidationError"] of [
     [/expired/, issuer.token("ann", { exp: 1 }), {}, "400 ExpiredTokenException"],
+    [/logout token/, issuer.token("ann", { events: { "http://schemas.openid.net/event/backchannel-logout": {} } }), {}, "400 InvalidIdentityToken"],
     [/signature/, new Issuer().token("ann"), {}, "400 InvalidIdentityToken"],
     [/JWT/, "", {}, "400 InvalidIdentityToken"],
     [/must be a JWT/, admin.secretAccessKey, {}, "400 InvalidIdentityToken"],
@@ -314,6 +315,26 @@ async function ofTokens(t, cluster) {
     const wire = new Wire(otherUrl, await assume(url, admin, { Policy }));
     await answers(wire.send("PUT", "/app/tools/a.txt"), "200");
     await answers(wire.send("PUT", "/app/tools/a.exe"), "403 AccessDenied");
+  });
+
+  await t.test("a Deny of an action on ACLs holds, although the actions on policies allow the call", async () => {
+    const Resource = ["arn:aws:s3:::app", "arn:aws:s3:::app/*"];
+    await answers(new Wire(url, admin).send("PUT", "/app/with-acl"), "200");
+    for (const [action, method, path] of [["GetBucketAcl", "GET", "/app"], ["PutBucketAcl", "PUT", "/app"], ["GetObjectAcl", "GET", "/app/with-acl"], ["PutObjectAcl", "PUT", "/app/with-acl"]]) {
+      const Policy = JSON.stringify({ Statement: [{ Effect: "Allow", Action: "s3:*", Resource }, { Effect: "Deny", Action: `s3:${action}`, Resource }] });
+      const wire = new Wire(otherUrl, await assume(url, admin, { Policy }));
+      const { body } = await answers(wire.send(method, `${path}?acl`, { headers: method === "PUT" ? { "x-amz-acl": "private" } : {} }), "403 AccessDenied");
+      assert.match(body, new RegExp(`denies s3:${action}`));
+    }
+  });
+
+  await t.test("If-Range with a date does not join the bytes of two writes in one second", async () => {
+    const wire = new Wire(url, admin);
+    await answers(wire.send("PUT", "/app/ranged", { body: "whole" }), "200");
+    const { headers } = await answers(wire.send("HEAD", "/app/ranged"), "200");
+    const rest = (validator) => wire.send("GET", "/app/ranged", { headers: { range: "bytes=2-", "if-range": validator } });
+    await answers(rest(headers.etag), "206");
+    await answers(rest(headers["last-modified"]), "200");
   });
 
   await t.test("the largest session works", async () => {

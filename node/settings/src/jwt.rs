@@ -16,6 +16,8 @@ use crate::issuer::StoredIssuer;
 const NOT_BEFORE_LEEWAY_MS: u64 = 60_000;
 /// As in OpenID Connect.
 const SUBJECT_BYTES_MAX: usize = 255;
+/// From OpenID Connect Back-Channel Logout 1.0, section 2.4.
+const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 
 /// What a valid token says.
 pub struct Verified {
@@ -65,6 +67,10 @@ pub fn verify_jwt(
     if claims.get("nbf").is_some_and(|nbf| in_ms(nbf).is_none_or(|nbf| nbf > unix_ms + NOT_BEFORE_LEEWAY_MS))
     {
         return Err(unauthenticated("the token is not valid yet"));
+    }
+    // It has the issuer, audience and subject of an ID token, and ends a session.
+    if claims.get("events").is_some_and(|events| events.get(LOGOUT_EVENT).is_some()) {
+        return Err(unauthenticated("the token is a logout token"));
     }
     let subject =
         claims.get("sub").and_then(Value::as_str).filter(|sub| (1..=SUBJECT_BYTES_MAX).contains(&sub.len()));
