@@ -73,6 +73,18 @@ describe("ACME", { concurrency: true }, () => {
     assert.match(await text(response), new RegExp(`^holdfast_certificate_expiry_timestamp_seconds ${expiry}$`, "m"));
   });
 
+  test("an account that the CA has forgotten is replaced", async (t) => {
+    let accounts = 0;
+    const { outcome } = await startWithCa(t, (path, answer) => {
+      if (path === "/sign-me-up") accounts++;
+      if (path !== "/order-plz" || accounts > 1) return;
+      Object.assign(answer, { status: 400, json: problem("accountDoesNotExist", "no such account") });
+      answer.headers["content-type"] = "application/problem+json";
+    });
+    assert.match(outcome.message, /a new certificate/, outcome.error);
+    assert.equal(accounts, 2);
+  });
+
   test("Retry-After is honoured", async (t) => {
     const { outcome } = await startWithCa(t, (path, answer) => {
       if (path !== "/order-plz") return;

@@ -30,6 +30,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(3600);
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.25).timeout(Duration::from_secs(300));
 /// Let's Encrypt's longest rate limit.
 const ASKED_PAUSE_MAX: Duration = Duration::from_secs(7 * 86_400);
+/// RFC 8555, section 6.7. A private CA answers so after it was set up again.
+const NO_ACCOUNT: &str = "urn:ietf:params:acme:error:accountDoesNotExist";
 
 /// Whom to order which name from.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -141,7 +143,14 @@ impl Acme {
 
     async fn order(&self, client: &Client) -> Result<(), BoxError> {
         let identifiers = [Identifier::Dns(self.settings.domain.clone())];
-        let mut order = self.account(client).await?.new_order(&NewOrder::new(&identifiers)).await?;
+        let new_order = NewOrder::new(&identifiers);
+        let mut order = match self.account(client).await?.new_order(&new_order).await {
+            Err(instant_acme::Error::Api(problem)) if problem.r#type.as_deref() == Some(NO_ACCOUNT) => {
+                tracing::warn!("the ACME CA no longer knows this node's account; registering a new one");
+                self.register(client).await?.new_order(&new_order).await?
+            }
+            order => order?,
+        };
         let mut authorizations = order.authorizations();
         while let Some(mut authorization) = authorizations.next().await.transpose()? {
             if authorization.status == AuthorizationStatus::Valid {
@@ -172,13 +181,16 @@ impl Acme {
     }
 
     async fn account(&self, client: &Client) -> Result<Account, BoxError> {
-        let builder = Account::builder_with_http(Box::new(client.clone()));
         let path = format!("{}/account.json", self.account_folder);
-        if let Some(stored) = read(&*self.disk, &path) {
-            let credentials = serde_json::from_slice(&stored)
-                .map_err(|_| format!("{path} is corrupt: delete it to register a new account"))?;
-            return Ok(builder.from_credentials(credentials).await?);
-        }
+        let Some(stored) = read(&*self.disk, &path) else { return self.register(client).await };
+        let credentials = serde_json::from_slice(&stored)
+            .map_err(|_| format!("{path} is corrupt: delete it to register a new account"))?;
+        Ok(Account::builder_with_http(Box::new(client.clone())).from_credentials(credentials).await?)
+    }
+
+    /// Creates an account, and stores it in place of any other.
+    async fn register(&self, client: &Client) -> Result<Account, BoxError> {
+        let builder = Account::builder_with_http(Box::new(client.clone()));
         let contact = self.settings.contact.as_ref().map(|address| format!("mailto:{address}"));
         let contact = contact.as_deref();
         let new = NewAccount {
