@@ -92,8 +92,9 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   keepGrants: ["keepsharing", "keeplinks", "keepshares"],
 };
 
-const DESTRUCTIVE = ["deletePrefix", "purge", "trash.empty", "versions.rewind"];
-const SAFEGUARD = /^(dryrun|keep(grant|link|share|sharing))$/;
+/** The names in {@link KNOWN} of the calls that remove objects or versions. */
+const DESTRUCTIVE = /^(delete|purge|rename|trash\.empty|versions\.rewind)/;
+const SAFEGUARD = /^(dryrun|versionid|keep(grant|link|share|sharing))$/;
 /** The names in {@link KNOWN} of the calls that give access. */
 const GIVES_ACCESS = /^(sign|shares\.|grants\.)/;
 
@@ -111,7 +112,7 @@ export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
   }
   for (const name of Object.keys(options)) {
     // Ignoring it would destroy something that the caller meant to keep.
-    const isGuard = DESTRUCTIVE.includes(call) && SAFEGUARD.test(normalised(name));
+    const isGuard = DESTRUCTIVE.test(call) && SAFEGUARD.test(normalised(name));
     check(!isGuard || known.includes(name) || !options[name as keyof object], `${call} has no option "${name}". ${advice(name, known)}`);
     if (!known.includes(name) && !warned.has(`${call} ${name}`)) {
       warned.add(`${call} ${name}`);

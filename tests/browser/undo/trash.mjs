@@ -46,6 +46,12 @@ export async function emptyTrash({ store, folder }) {
   const reports = [];
   assert.equal(await store.trash.empty(folder, { dryRun: true }), 3);
   await assert.rejects(store.trash.empty(folder, { dry_run: true }), /no option "dry_run"/);
+  for (const options of [{ dryRun: true }, { versionId: "null" }]) {
+    const key = `${folder}absent`;
+    for (const call of [() => store.delete(key, options), () => store.deleteMany([key], options), () => store.rename(key, `${key}2`, options)]) {
+      await assert.rejects(call, { code: "invalid", message: /has no option/ });
+    }
+  }
   assert.equal(await store.trash.empty(folder, { onProgress: (progress) => reports.push(progress) }), 3);
   assert.deepEqual(reports.at(-1), { purged: 3 });
   assert.deepEqual((await all(store.versions.listAll(folder))).map(({ key }) => key), [`${folder}kept`, `${folder}kept`]);
