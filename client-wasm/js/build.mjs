@@ -41,10 +41,13 @@ async function buildOnDemand(options) {
   // esbuild makes a chunk for each set of importers. With every part importing the entry, all shared code has the same set.
   const importEntry = ({ path }) => ({ contents: `import "../browser.js";\n${readFileSync(path, "utf8")}`, loader: "ts" });
   const plugin = { name: "one-shared-chunk", setup: (hooks) => hooks.onLoad({ filter: /[\\/]parts[\\/](calls|engine|large|urls|versions|watch)\.ts$/ }, importEntry) };
+  // Only the parts `calls` and `urls` read durations. A copy for each keeps that code out of the shared chunk.
+  const ownCopy = ({ importer }) => (importer.endsWith("grant-calls.ts") ? { path: here("src/duration.ts"), suffix: "?calls" } : undefined);
+  const copies = { name: "duration-per-part", setup: (hooks) => hooks.onResolve({ filter: /\/duration\.js$/ }, ownCopy) };
   const { outputFiles } = await build({
     ...common, ...options, entryPoints: ["src/browser.ts"], outdir: "dist", splitting: true, chunkNames: "browser-[name]-[hash]",
     // An import that is dropped for having no side effects still places its code.
-    plugins: [plugin], logOverride: { "ignored-bare-import": "silent" }, write: false,
+    plugins: [plugin, copies], logOverride: { "ignored-bare-import": "silent" }, write: false,
   });
   // A retry fetches only the part's own file again, so no two parts may share a chunk that the entry does not load.
   if (outputFiles.length !== 8) throw new Error(`expected the entry, one shared chunk and six parts: ${outputFiles.map(({ path }) => path)}`);

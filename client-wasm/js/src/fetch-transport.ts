@@ -31,7 +31,7 @@ export class FetchTransport implements Transport {
       }
       const bytes = room !== undefined && response.body !== null
         ? await readInto(response.body, room(), onReply)
-        : await (onReply === undefined ? bytesOf(response) : bytesInPieces(response, onReply));
+        : await bytesOf(response, onReply);
       return { ...head, body: bytes };
     } catch (error) {
       signal.throwIfAborted();
@@ -40,15 +40,11 @@ export class FetchTransport implements Transport {
   }
 }
 
-async function bytesOf(response: Response): Promise<Uint8Array<ArrayBuffer>> {
-  return new Uint8Array(await response.arrayBuffer());
-}
-
-async function bytesInPieces(response: Response, onPiece: (piece: Uint8Array) => void): Promise<Uint8Array<ArrayBuffer>> {
-  const reader = response.body?.getReader();
-  if (reader === undefined) {
-    return bytesOf(response);
+async function bytesOf(response: Response, onPiece?: (piece: Uint8Array) => void): Promise<Uint8Array<ArrayBuffer>> {
+  if (!onPiece || !response.body) {
+    return new Uint8Array(await response.arrayBuffer());
   }
+  const reader = response.body.getReader();
   const pieces: Uint8Array<ArrayBuffer>[] = [];
   for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
     pieces.push(piece.value);

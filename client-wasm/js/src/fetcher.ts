@@ -4,17 +4,16 @@ import type { BatchKind } from "./batch.js";
 import { Batcher } from "./batcher.js";
 import type { Buffers } from "./buffers.js";
 import type { Client } from "./client.js";
-import { type Core, Method, parse } from "./core-host.js";
+import { type Core, type CoreHandle, Method, parse } from "./core-host.js";
 import { inlineProgress } from "./download-progress.js";
 import { objectUrl } from "./endpoints.js";
 import type { BatchSizes, VersionSelector } from "./get.js";
 import { largeResponse } from "./large-get.js";
 import type { Limits } from "./limits.js";
-import { infoOf, readGetMany, readWhole, type WireGot } from "./messages.js";
+import { infoOf, readWhole, readWindows, type WireGot, type WireResult } from "./messages.js";
 import type { Operation } from "./operation.js";
 import { PIECE_BYTES } from "./pieces.js";
 import { run } from "./run.js";
-import { asByteStrings } from "./stored-headers.js";
 import type { GetOptions, ObjectResponse } from "./types.js";
 
 /** Keys and conditions of one batch. */
@@ -139,4 +138,18 @@ export class Fetcher {
     // Plain HTTP serves no old version.
     return Object.defineProperties(response, { info: { value: info }, url: { value: version ? "" : objectUrl(url, bucket, key) } }) as ObjectResponse;
   }
+}
+
+/** `Headers` throws beyond Latin-1. As from `fetch`, it gets one character for each byte of UTF-8. */
+function asByteStrings(headers: Readonly<Record<string, string>> = {}): Record<string, string> {
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, String.fromCharCode(...new TextEncoder().encode(value))]));
+}
+
+/** Reads the results of GetMany: bodies lie in `message`. */
+function readGetMany(handle: CoreHandle, message: Uint8Array): WireResult<WireGot>[] {
+  const results: WireResult<WireGot>[] = [];
+  readWindows<{ results: WireResult<WireGot>[] }>(handle, Method.GetMany, message, (window, at) => {
+    results.push(...window.results.map((got) => ("error" in got ? got : { ...got, bodyAt: got.bodyAt + at })));
+  });
+  return results;
 }

@@ -7,7 +7,7 @@ import type { GrantCall } from "./grants.js";
 import { remaining, renewed } from "./limits.js";
 import { readDetail } from "./messages.js";
 import { encode, type Field, Message } from "./protobuf.js";
-import { isUnknownCall } from "./refusal.js";
+import { Refusal, UNIMPLEMENTED } from "./refusal.js";
 import { run } from "./run.js";
 import type { BaseStore } from "./store.js";
 import type { IssuedShareLink } from "./url-types.js";
@@ -125,4 +125,9 @@ function endedOf({ bucket, linkOf }: FolderCall, bytes: Uint8Array = new Uint8Ar
 
 function moveOf(move: Message): FileMove {
   return { from: move.text(1), to: move.text(2), fromVersion: move.text(3), toVersion: move.text(4) };
+}
+
+/** Whether a call failed because the nodes are too old to know it. */
+function isUnknownCall(error: unknown): boolean {
+  return error instanceof StoreError && error.cause instanceof Refusal && error.cause.grpcStatus === UNIMPLEMENTED;
 }

@@ -90,22 +90,13 @@ export function readPutMany(handle: CoreHandle, message: Uint8Array): WireResult
   return results;
 }
 
-/** Reads the results of GetMany: bodies lie in `message`. */
-export function readGetMany(handle: CoreHandle, message: Uint8Array): WireResult<WireGot>[] {
-  const results: WireResult<WireGot>[] = [];
-  readWindows<{ results: WireResult<WireGot>[] }>(handle, Method.GetMany, message, (window, at) => {
-    results.push(...window.results.map((got) => ("error" in got ? got : { ...got, bodyAt: got.bodyAt + at })));
-  });
-  return results;
-}
-
 function fillWhole(handle: CoreHandle, core: Core, message: Uint8Array): number {
   // The core refuses what is longer than its scratch.
   return handle.fill(core, message) === message.byteLength ? message.byteLength : Number.MAX_SAFE_INTEGER;
 }
 
 /** Reads a message window by window: each begins where the one before stopped understanding. */
-function readWindows<T extends object>(
+export function readWindows<T extends object>(
   handle: CoreHandle,
   method: Method,
   message: Uint8Array,

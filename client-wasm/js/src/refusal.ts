@@ -1,6 +1,6 @@
 /** Recognises requests that were refused before any node saw them, usually by a proxy. */
 
-import { type ErrorCode, errorOf, StoreError } from "./errors.js";
+import { type ErrorCode, errorOf, type StoreError } from "./errors.js";
 
 /** The request did nothing. Unless the code is `overloaded`, repeating it will not help. */
 export class Refusal extends Error {
@@ -38,7 +38,7 @@ const ADVICE: Readonly<Record<number, string>> = {
 const HTTP_CODES: Readonly<Record<number, ErrorCode>> = { 413: "too-large", 429: "overloaded" };
 /** A timeout and a closed connection: the proxy may have forwarded the request. */
 const AMBIGUOUS = [408, 499];
-const UNIMPLEMENTED = 12;
+export const UNIMPLEMENTED = 12;
 /** PERMISSION_DENIED, OUT_OF_RANGE, UNIMPLEMENTED and UNAUTHENTICATED. */
 const GRPC_CODES: Readonly<Record<number, ErrorCode>> = { 7: "invalid", 11: "too-large", 12: "invalid", 16: "invalid" };
 
@@ -56,9 +56,4 @@ export function grpcRefusal(url: string, status: number, message: string): Refus
   const code = GRPC_CODES[status];
   const reason = message || (status === UNIMPLEMENTED ? "the node is too old for this call, so upgrade it" : "");
   return code && new Refusal(code, `${url} refused the request with gRPC status ${status}: ${reason}`, { grpcStatus: status });
-}
-
-/** Whether a call failed because the nodes are too old to know it. */
-export function isUnknownCall(error: unknown): boolean {
-  return error instanceof StoreError && error.cause instanceof Refusal && error.cause.grpcStatus === UNIMPLEMENTED;
 }

@@ -26,8 +26,3 @@ export function headerListOf(options: StoredHeaderOptions): string[] {
 export function headerFieldsOf(headers: Readonly<Record<string, string>>): StoredHeaders {
   return Object.fromEntries(STORED_HEADERS.filter(([, header]) => header in headers).map(([option, header]) => [option, headers[header]]));
 }
-
-/** `Headers` throws beyond Latin-1. As from `fetch`, it gets one character for each byte of UTF-8. */
-export function asByteStrings(headers: Readonly<Record<string, string>> = {}): Record<string, string> {
-  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, String.fromCharCode(...new TextEncoder().encode(value))]));
-}

@@ -1,8 +1,5 @@
 /** All parts as chunks. Bundlers follow the literal imports. */
 
-// Several parts use it, and a retry cannot fetch a chunk that only parts share.
-import "../duration.js";
-
 import type { PartSource, PartSources } from "./loader.js";
 
 /** Chromium's message. It remembers a failed import until the page is reloaded, so a retry needs another URL. */
