@@ -1,6 +1,6 @@
 /** `store.buckets`. It reads its arguments at once, and leaves the requests to bucket-calls.ts. */
 
-import type { BucketResult, Buckets } from "./access-types.js";
+import type { BucketConfig, BucketResult, Buckets } from "./access-types.js";
 import type { Client } from "./client.js";
 import { configText } from "./config-text.js";
 import type { Limits } from "./limits.js";
@@ -8,24 +8,25 @@ import { warnOfUnknown } from "./option-names.js";
 import type { PartLoader } from "./parts/loader.js";
 import type { CallOptions } from "./types.js";
 
+type Part = typeof import("./parts/calls.js");
+
 /** It has no private fields, so it works through a Proxy. */
 export function bucketsOf(client: Client, parts: PartLoader, limitsFor: (options: CallOptions) => Limits): Buckets {
-  const limits = (options: CallOptions = {}): Limits => {
-    warnOfUnknown("buckets", options);
-    return limitsFor(options);
-  };
-  const put = (name: string, config: string, createOnly: boolean, given: Limits): Promise<BucketResult> =>
-    parts.use("calls", given, (part) => part.putBucket(client, name, config, createOnly, given));
+  async function once<T>(name: Parameters<typeof warnOfUnknown>[0], options: CallOptions = {}, action: (part: Part, limits: Limits) => Promise<T>): Promise<T> {
+    warnOfUnknown(name, options);
+    const limits = limitsFor(options);
+    return parts.use("calls", limits, (part) => action(part, limits));
+  }
+
+  async function put(name: string, config: BucketConfig | string, createOnly: boolean, options?: CallOptions): Promise<BucketResult> {
+    const text = configText(config);
+    return once(createOnly ? "buckets.create" : "buckets.configure", options, (part, limits) => part.putBucket(client, name, text, createOnly, limits));
+  }
+
   return {
-    async list(options) {
-      const given = limits(options);
-      return parts.use("calls", given, (part) => part.listBuckets(client, given));
-    },
-    create: async (name, config = "", options) => put(name, configText(config), true, limits(options)),
-    configure: async (name, config, options) => put(name, configText(config), false, limits(options)),
-    async delete(name, options) {
-      const given = limits(options);
-      return parts.use("calls", given, (part) => part.deleteBucket(client, name, given));
-    },
+    list: (options) => once("buckets", options, (part, limits) => part.listBuckets(client, limits)),
+    create: (name, config = "", options) => put(name, config, true, options),
+    configure: (name, config, options) => put(name, config, false, options),
+    delete: (name, options) => once("buckets.delete", options, (part, limits) => part.deleteBucket(client, name, limits)),
   };
 }

@@ -37,7 +37,7 @@ export function grantsOf(client: Client, parts: PartLoader, bucket: string, limi
       check(Object(options).to === undefined, "anybody who has an invitation can accept it: use grants.create to name a recipient");
       return once("grants.invite", options, (part, call) => part.createGrant(call, path)) as ReturnType<Grants["invite"]>;
     },
-    accept: (invitation, options = {}) => once("grants", options, (part, call) => part.acceptGrant(call, invitation)),
+    accept: (invitation, options = {}) => once("accept", options, (part, call) => part.acceptGrant(call, invitation)),
     list: (prefix = "", options = {}) => once("grants", options, (part, call) => part.listGrants(call, prefix)),
     received: (options = {}) => ({
       async *[Symbol.asyncIterator]() {
@@ -45,7 +45,7 @@ export function grantsOf(client: Client, parts: PartLoader, bucket: string, limi
       },
     }),
     setRole: (id, role, options = {}) => once("grants.setRole", options, (part, call) => part.setGrantRole(call, id, role)),
-    revoke: (id, options = {}) => once("grants", options, (part, call) => part.revokeGrant(call, id)),
+    revoke: (id, options = {}) => once("revoke", options, (part, call) => part.revokeGrant(call, id)),
   };
 }
 

@@ -53,10 +53,10 @@ test("an unknown option gets one warning that names the right one", async (conte
   const store = await bed.warmStore({ timeout: 5_000 });
   const cases: [(options: object) => unknown, object, RegExp][] = [
     [(options) => bed.store(options), { endpoint: "" }, /"endpoint".*"endpoints"/],
-    [(options) => store.put("k", "x", options), { upsert: false }, /"upsert".*ifNoneMatch: "\*"/],
+    [(options) => store.put("k", "x", options), { upsert: true }, /"upsert".*ifNoneMatch: "\*"/],
     [(options) => store.put("k", "x", options), { "Cache-Control": "" }, /"cacheControl"/],
     [(options) => store.putMany([{ key: "k", body: "x", ...options }]), { type: "" }, /"contentType"/],
-    [(options) => store.copy("k", "l", options), { overwrite: false }, /ifNoneMatch/],
+    [(options) => store.copy("k", "l", options), { overwrite: true }, /ifNoneMatch/],
     [(options) => store.get("k", options), { abortSignal: null }, /"signal"/],
     [(options) => store.list("", options), { limit: 5 }, /"pageSize"/],
     [(options) => store.delete("l", options), { force: true }, /options are ifMatch, ifNoneMatch, signal, timeout/],

@@ -1,9 +1,10 @@
-/** Warns about options that would be ignored. Working programs may pass extra fields, so it refuses only safeguards of a delete and restrictions of access. */
+/** Warns about options that would be ignored. Working programs may pass extra fields, so it refuses only safeguards and restrictions of access. */
 
 import { errorOf } from "./errors.js";
 import { refusalOfRestriction } from "./restrictions.js";
+import { isSafeguard, normalised, OVERWRITE } from "./safeguards.js";
 import { STORED_HEADERS } from "./stored-headers.js";
-import { check, wrongType } from "./words.js";
+import { wrongType } from "./words.js";
 
 const CALL = ["signal", "timeout"];
 const CONDITION = ["ifMatch", "ifNoneMatch"];
@@ -60,6 +61,11 @@ const KNOWN = {
   grants: CALL,
   whoami: CALL,
   buckets: CALL,
+  "buckets.create": CALL,
+  "buckets.configure": CALL,
+  "buckets.delete": CALL,
+  accept: CALL,
+  revoke: CALL,
   head: CALL,
   usage: CALL,
   outcome: CALL,
@@ -75,7 +81,7 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   token: ["accesstoken", "accesskey", "apikey", "auth", "jwt"],
   expiresIn: ["expires", "expiry", "ttl"],
   verbs: ["method", "action"],
-  ifNoneMatch: ["upsert", "overwrite", "allowoverwrite"],
+  fromVersion: ["etag", "version", "versionid"],
   ifMatch: ["etag", "version", "versionid"],
   version: ["etag", "versionid", "v"],
   contentType: ["type", "mime", "mimetype"],
@@ -92,9 +98,6 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   keepGrants: ["keepsharing", "keeplinks", "keepshares"],
 };
 
-/** The names in {@link KNOWN} of the calls that remove objects or versions. */
-const DESTRUCTIVE = /^(delete|purge|rename|trash\.empty|versions\.rewind)/;
-const SAFEGUARD = /^(dryrun|versionid|keep(grant|link|share|sharing))$/;
 /** The names in {@link KNOWN} of the calls that give access. */
 const GIVES_ACCESS = /^(sign|shares\.|grants\.)/;
 
@@ -111,12 +114,15 @@ export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
     throw errorOf({ code: "invalid", message: `${refusal} ${listed(known)}` });
   }
   for (const name of Object.keys(options)) {
-    // Ignoring it would destroy something that the caller meant to keep.
-    const isGuard = DESTRUCTIVE.test(call) && SAFEGUARD.test(normalised(name));
-    check(!isGuard || known.includes(name) || !options[name as keyof object], `${call} has no option "${name}". ${advice(name, known)}`);
-    if (!known.includes(name) && !warned.has(`${call} ${name}`)) {
+    if (known.includes(name)) {
+      continue;
+    }
+    if (isSafeguard(call, name, options as Record<string, unknown>, known)) {
+      throw errorOf({ code: "invalid", message: `${call} has no option "${name}". ${advice(name, known, wayForward(call, name))}` });
+    }
+    if (!warned.has(`${call} ${name}`)) {
       warned.add(`${call} ${name}`);
-      console.warn(`holdfast: ${call} ignores the unknown option "${name}". ${advice(name, known)}`);
+      console.warn(`holdfast: ${call} ignores the unknown option "${name}". ${advice(name, known, listed(known))}`);
     }
   }
 }
@@ -132,25 +138,33 @@ export function copied<T>(value: T): T {
   return Array.isArray(value) ? [...value] as T : value;
 }
 
-function advice(name: string, known: readonly string[]): string {
-  if (normalised(name) === "versionid" && known === GET) {
+/** Names the known option or the call that `name` stands for, or else returns `fallback`. */
+function advice(name: string, known: readonly string[], fallback: string): string {
+  const word = normalised(name);
+  if (word === "versionid" && known === GET) {
     return "Use versions.get(key, versionId) to read an old version.";
   }
-  if (normalised(name) === "versionid" && known === KNOWN.delete) {
-    return "Use versions.purge(key, versionId) to remove one version.";
+  if (word === "versionid" && known === KNOWN.delete) {
+    return "Use versions.purge(key, versionId) to remove one version, or ifMatch.";
   }
-  const meant = known.find((option) => [option, ...ALIASES[option] ?? []].map(normalised).includes(normalised(name)));
-  if (meant === undefined) {
-    return listed(known);
+  if (OVERWRITE.test(word) && known.includes("ifNoneMatch")) {
+    return 'Use ifNoneMatch: "*" to keep an existing object.';
   }
-  return ALIASES.ifNoneMatch?.includes(normalised(name)) ? 'Use ifNoneMatch: "*" to keep an existing object.' : `Did you mean "${meant}"?`;
+  const meant = known.filter((option) => [option, ...ALIASES[option] ?? []].map(normalised).includes(word));
+  return meant.length === 0 ? fallback : `Did you mean "${meant.join('" or "')}"?`;
+}
+
+/** What to do about a safeguard for which the call has no option under any name. */
+function wayForward(call: string, name: string): string {
+  if (/^(delimiter|recursive)/i.test(name)) {
+    return "It includes subfolders: list with a delimiter, and change each key.";
+  }
+  if (call.endsWith("Many") && !/^(dry|keep)/i.test(name)) {
+    return "Use ifMatch or ifNoneMatch on each putMany item or delete.";
+  }
+  return "Check first, then call it without that option.";
 }
 
 function listed(known: readonly string[]): string {
   return known.length === 0 ? "It has no options." : `Its options are ${known.join(", ")}.`;
-}
-
-/** Ignores case, separators and a plural. */
-function normalised(name: string): string {
-  return name.toLowerCase().replace(/[-_]|s$/g, "");
 }

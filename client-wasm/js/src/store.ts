@@ -154,12 +154,12 @@ export class BaseStore {
    * before, and not to its end, goes on where it was: also after the page was closed.
    */
   put(key: string, body: PutBody, options: PutOptions = {}): Upload {
-    warnOfUnknown("put", options);
     const [store, control] = [this[UNPROXIED](), new UploadControl()];
-    return control.of(options.signal, store.#client.closed, () => store.#put(key, body, options, control));
+    return control.of(options?.signal, store.#client.closed, () => store.#put(key, body, options, control));
   }
 
   async #put(key: string, body: PutBody, given: PutOptions, control: UploadControl): Promise<ObjectInfo> {
+    warnOfUnknown("put", given);
     control.signal.throwIfAborted();
     // Before a stream is touched, so that the caller can send it another way.
     requireWebAssembly();
@@ -474,7 +474,7 @@ export class BaseStore {
       list: listing("List"),
       listAll: listing("ListAll"),
       revoke: async (id, options = {}) => {
-        const limits = this.#limits(captured("shares", options));
+        const limits = this.#limits(captured("revoke", options));
         return this.#parts.use("urls", limits, (part) => part.revokeShare(client, urls.bucket, id, limits));
       },
     };

@@ -1,6 +1,20 @@
-/** Checks the types of arguments before they are encoded. */
+/** Checks arguments before they are encoded. */
 
+import { normalised, OVERWRITE } from "../safeguards.js";
 import { AdminError } from "./error.js";
+
+/** Refuses options that ask for a protection that the changing RPC `method` cannot give. */
+export function refuseSafeguards(method: string, options: object | null): void {
+  for (const [name, value] of Object.entries(options ?? {})) {
+    const word = normalised(name);
+    if (word === "dryrun" && value) {
+      throw new AdminError("invalid", `this call has no option "${name}". Only planLayout and expire can preview a change.`);
+    }
+    if (OVERWRITE.test(word) && value === false && method.startsWith("Put")) {
+      throw new AdminError("invalid", `this call has no option "${name}". It replaces an entry of the same name: list them first.`);
+    }
+  }
+}
 
 export function texts<Fields extends Record<string, string>>(fields: Fields): Fields {
   for (const [name, value] of Object.entries(fields)) text(value, name);

@@ -14,6 +14,7 @@ import { grpcRefusal, httpRefusal } from "../refusal.js";
 import { requestIdOf } from "../request-id.js";
 import { NoReplyError, type Transport, type TransportRequest } from "../transport.js";
 import { ANONYMOUS, changeOfUser, userOf } from "../user.js";
+import { refuseSafeguards } from "./arguments.js";
 import { decode, encode } from "./codec.js";
 import { AdminError } from "./error.js";
 import type { AdminCallOptions, AdminOptions } from "./types.js";
@@ -75,6 +76,7 @@ export class Connection {
     fields: MessageInitShape<Input>,
     options: AdminCallOptions = {},
   ): Promise<MessageShape<Output>> {
+    if (kind === "change") refuseSafeguards(method.name, options);
     const path = `${method.parent.typeName}/${method.name}`;
     const request = encode(method.input, fields);
     const failures: AdminError[] = [];
