@@ -137,6 +137,22 @@ test("files on an open node that is reachable only under /storage/", async (t) =
     assert.deepEqual(await keys("b"), ["backups/db.sql"]);
   });
 
+  await tab.step("a delete keeps a file that was replaced while its dialog was open", async () => {
+    for (const name of ["gone", "replaced", "same"]) await store.put(`race/${name}.txt`, "old");
+    await tab.file("race").dblclick();
+    await tab.sees("0 folders, 3 files");
+    await tab.press("Control+a", "Delete");
+    await tab.sees("Delete 3 items?");
+    await store.delete("race/gone.txt");
+    await store.put("race/replaced.txt", "new");
+    await page.getByRole("dialog").getByRole("button", { name: "Delete", exact: true }).click();
+    await tab.sees('"race/replaced.txt" has changed and was not deleted');
+    assert.deepEqual(await keys("race/"), ["race/replaced.txt"]);
+    await tab.press("Escape");
+    await store.delete("race/replaced.txt");
+    await page.goBack();
+  });
+
   await tab.step("a folder upload pauses and resumes, and asks before replacing", async () => {
     await store.put("trip/plan.txt", "old");
     const release = await holdChunks();

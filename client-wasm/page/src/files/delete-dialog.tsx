@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import type { ObjectInfo, Store } from "holdfast";
+import type { ConditionFailedError, ObjectInfo, Store } from "holdfast";
 import { type EndedSharing, type Unshared, unshare } from "holdfast/folders";
 import { useRef, useState } from "react";
 import type { SeenVersion } from "../history/bulk.js";
@@ -7,6 +7,7 @@ import { type Undoable, undoableDelete } from "../history/undo-bar.js";
 import { isInTrash, useVersioning, type Versioning } from "../history/versioning.js";
 import { useSession } from "../session/session.js";
 import { ActionDialog } from "../ui/dialog.js";
+import { codeOf } from "../ui/errors.js";
 import { plural } from "../ui/format.js";
 import { EndingNotice, endsAny } from "./ended-sharing.js";
 import { type Entry, keyOf } from "./entry.js";
@@ -54,16 +55,22 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onEnd
   };
   const remove = async (signal: AbortSignal) => {
     const versioning = state === "pending" ? (await query.refetch({ cancelRefetch: false })).data : state;
+    const changed: string[] = [];
+    // A second try must not touch a new file under a key that the first one deleted.
+    const deletedKeys = new Set(deleted.map(({ key }) => key));
+    const isLeft = (entry: Entry) => !deletedKeys.has(keyOf(entry));
     try {
-      for await (const files of batchesOf(store, entries, endSharing, signal)) {
+      for await (const files of batchesOf(store, entries.filter(isLeft), endSharing, signal)) {
         signal.throwIfAborted();
         // Without the signal: an undo needs the outcome for every key.
-        const results = await store.deleteMany(files.map(keyOf));
-        const done = files.filter((_, at) => results[at]?.ok && results[at].value);
+        const results = await Promise.allSettled(files.map((file) => deleteSeen(store, file)));
+        const outcomes = results.map((result) => (result.status === "fulfilled" ? result.value : undefined));
+        const done = files.filter((_, at) => outcomes[at] === "deleted");
+        changed.push(...files.filter((_, at) => outcomes[at] === "changed").map(keyOf));
         deleted.push(...done.map(({ key, modified, hash }) => ({ key, modified, hash })));
         setProgress((before) => tallyOf(done, before));
-        const errors = results.flatMap((result) => (result.ok ? [] : [result.error]));
-        if (errors.length > 0) throw errors.find(({ code }) => code === "outcome-unknown") ?? errors[0];
+        const errors = results.flatMap((result) => (result.status === "rejected" ? [result.reason as unknown] : []));
+        if (errors.length > 0) throw errors.find((error) => codeOf(error) === "outcome-unknown") ?? errors[0];
       }
     } finally {
       if (deleted[0] !== undefined) {
@@ -71,6 +78,7 @@ export function DeleteDialog({ store, prefix, entries, onDone, onUndoable, onEnd
         onUndoable(isKept ? undoableDelete(store, deleted) : undefined);
       }
     }
+    if (changed.length > 0) throw new Error(changedMessage(changed));
     onDone();
   };
   return (
@@ -111,6 +119,21 @@ function SharingPreview({ store, folders }: { store: Store; folders: string[] })
       {!keepsAny && !data.some(endsAny) && <small>No grant or link will end.</small>}
     </>
   );
+}
+
+/** Deletes only the version that was listed, which is also the one that an undo looks for. */
+async function deleteSeen(store: Store, { key, version }: ObjectInfo): Promise<"deleted" | "gone" | "changed"> {
+  try {
+    return (await store.delete(key, { ifMatch: version })) ? "deleted" : "gone";
+  } catch (error) {
+    if (codeOf(error) !== "condition-failed") throw error;
+    return (error as ConditionFailedError).currentVersion === null ? "gone" : "changed";
+  }
+}
+
+function changedMessage([first, ...others]: readonly string[]): string {
+  const subject = others.length === 0 ? `"${first}" has changed and was` : `"${first}" and ${plural(others.length, "other file")} have changed and were`;
+  return `${subject} not deleted. Close this dialog, and check before you delete again.`;
 }
 
 /** The selected files, and then those in the selected folders. Each folder's sharing ends as in `deletePrefix`, which tells no keys to undo. */
