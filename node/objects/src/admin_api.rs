@@ -173,7 +173,7 @@ impl AdminApi {
         let settings = self.settings.last_known();
         status.access_warning.clone_from(&self.warning);
         status.backups_unix_ms = settings.document.backups.clone().into_iter().collect();
-        status.settings_bytes = settings.bytes as u64;
+        status.settings_bytes = settings.document.bytes_after_rotation(settings.bytes) as u64;
         status.machine = self.machine.as_ref().map(|machine| machine.borrow().clone());
         if !self.authorizer.is_admin(&context.principal) {
             // A monitor may not list objects.

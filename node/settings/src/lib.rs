@@ -21,6 +21,7 @@ pub mod moment;
 pub mod public_config;
 mod register;
 pub mod sign_in;
+mod size;
 pub mod store;
 pub mod undo_config;
 pub mod website;

@@ -10,7 +10,6 @@ use std::time::Duration;
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
-use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::sometimes;
 use holdfast_core::term::Version;
 use node_backend::backend::Backend;
@@ -370,12 +369,7 @@ impl SettingsStore {
         if let Some(key) = &base.data_key {
             body = key.seal(body, &**self.backend.ambient());
         }
-        if body.len() > BODY_BYTES_MAX {
-            return Err(Error::new(
-                Code::TooLarge(BODY_BYTES_MAX as u64),
-                "the settings of all buckets, keys, issuers and hooks are limited to 1 MiB in total",
-            ));
-        }
+        document.check_size(body.len(), &base.document)?;
         let object = new_object(
             check_head(&name, String::new(), BTreeMap::new(), BTreeMap::new())?,
             body.into(),

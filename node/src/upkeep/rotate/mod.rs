@@ -81,6 +81,11 @@ trait Rotation: serde::Serialize + serde::de::DeserializeOwned {
     /// rotation is unfinished.
     fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String>;
 
+    /// Errors if the cluster could not finish this rotation.
+    fn check_cluster(_status: &holdfast_proto::v1::StatusResponse) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Writes a phase into the folder. It is called again after an interruption.
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String>;
 

@@ -107,6 +107,7 @@ impl<R: Rotation> Run<'_, R> {
     async fn check_start(&mut self) -> Result<(), Failure> {
         let status = self.status().await?;
         check_level(&status)?;
+        R::check_cluster(&status).map_err(|why| format!("nothing was changed: {why}"))?;
         self.progress.retired_before =
             self.check_machines(&status).await.map_err(|why| format!("nothing was changed: {why}"))?;
         let fits = |node: &NodeStatus| {

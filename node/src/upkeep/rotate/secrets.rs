@@ -4,7 +4,8 @@ use std::path::Path;
 
 use futures_util::future::LocalBoxFuture;
 use holdfast::Client;
-use holdfast_proto::v1::{NodeDetails, SecretsStatus};
+use holdfast_core::record::BODY_BYTES_MAX;
+use holdfast_proto::v1::{NodeDetails, SecretsStatus, StatusResponse};
 use node_cli::operator::{Failure, dependents};
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,8 @@ use crate::cluster_folder::{ClusterFolder, OLD_KEYS};
 use crate::config::Secrets;
 use crate::secrets_file::{SECRETS, SecretsFile};
 
+/// Several times what the settings keep of the former data key.
+const FORMER_KEY_BYTES_MAX: u64 = 1024;
 const PHASES: [&str; 3] = [
     "the nodes also accept the new secrets",
     "the nodes use the new secrets",
@@ -76,6 +79,17 @@ impl Rotation for NewSecrets {
         let mut known = (0..=phase).map(|phase| self.in_phase(phase)).chain([self.old.clone()]);
         let fits = node.secrets.as_ref().is_some_and(|theirs| known.any(|file| ids(&file).id == theirs.id));
         (!fits).then_some("its secrets are not those of this directory. Unless the directory is an outdated copy, copy its secrets.toml to that machine")
+    }
+
+    /// Earlier releases let the settings grow too large for a rotation.
+    fn check_cluster(status: &StatusResponse) -> Result<(), String> {
+        if status.settings_bytes + FORMER_KEY_BYTES_MAX > BODY_BYTES_MAX as u64 {
+            return Err(
+                "the settings would exceed their 1 MiB under a new data key: remove unused access keys first"
+                    .to_owned(),
+            );
+        }
+        Ok(())
     }
 
     fn check_known(node: &NodeDetails, source: &Path) -> Result<(), String> {
