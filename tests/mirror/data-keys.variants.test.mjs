@@ -8,7 +8,7 @@ import { test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
 import { addUser, mcAdmin, reads } from "./accounts.mjs";
-import { Mirror, startSites } from "./sites.mjs";
+import { anonymousStatus, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 
 const FILE = "docs/file";
 
@@ -23,8 +23,8 @@ async function start(t) {
   return { a, b, mirror };
 }
 
-async function rotateDataKey(a) {
-  const path = join(a.scope.folder, "a/secrets.toml");
+async function rotateDataKey(a, folder = "a") {
+  const path = join(a.scope.folder, folder, "secrets.toml");
   const secrets = readFileSync(path, "utf8");
   const [line, oldKey] = secrets.match(/^data-key = (.*)/m);
   const newKey = `"${randomBytes(32).toString("hex")}"`;
@@ -61,3 +61,25 @@ for (const side of ["source", "target"]) {
     assert.equal((await b.cli.run("key", "list")).includes(" ann "), side === "target");
   });
 }
+
+test("a second failback does not discard a withdrawal, although the first site cannot read the other's merge base", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  const back = reversed(a, b);
+  await a.put(FILE, "x");
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  for (const flag of ["--overwrite", "--promote"]) await back.exits(0, flag);
+  await mirror.pass(0, "--overwrite");
+  await rotateDataKey(a);
+  // Now each site has a key that the other lacks.
+  await rotateDataKey(b, "b");
+  await setBucket(a, "docs", "public_read = true");
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  await setBucket(b, "docs", "");
+
+  assert.match(await back.exits(4, "--overwrite"), /conflict/);
+  for (const flag of ["--overwrite", "--promote"]) await back.exits(0, flag, "--prefer=source");
+  assert.equal(await anonymousStatus(a, FILE), 401);
+});

@@ -53,6 +53,8 @@ impl Export {
             ));
         }
         let was_primary = document.mirrors.values().any(String::is_empty);
+        let is_promoted = |name| document.mirrors.get(name).is_some_and(String::is_empty);
+        let takes_over = !change.promote && change.buckets.iter().any(is_promoted);
         let created =
             Vec::from_iter(change.buckets.iter().filter(|name| !document.buckets.contains_key(*name)));
         set_roles(document, change, target.now_unix_ms)?;
@@ -77,7 +79,7 @@ impl Export {
             let standbys = document.mirrors.iter().filter(|(_, source)| **source == change.source);
             standbys.map(|(name, _)| name.clone()).collect()
         };
-        let mut base = asked.base(document, target.data_key)?;
+        let mut base = asked.base(document, target.data_key, takes_over)?;
         let stored = document.bases.get(&base_name(&asked.own_id, &change.source));
         if base.epoch > stored.map_or(0, |stored| stored.epoch) {
             // A rollback may have brought back a bucket that both sites had deleted, and so no longer had a base for.
@@ -149,13 +151,17 @@ impl Export {
 
 impl Mirroring<'_> {
     /// The later of both clusters' bases. It is void if either has gone back to before what the other has received.
-    fn base(&self, document: &Document, data_key: Option<&DataKey>) -> Result<Base, Error> {
+    /// With `takes_over`, this cluster was a primary since it stored its base, so only the other's can be up to date.
+    fn base(&self, document: &Document, data_key: Option<&DataKey>, takes_over: bool) -> Result<Base, Error> {
         let change = self.change;
         let mut base =
             document.bases.get(&base_name(&self.own_id, &change.source)).cloned().unwrap_or_default();
         let text =
             data_key.map_or(Some(change.base.clone()), |key| key.derived(BASE_KEY).unseal_text(&change.base));
-        let other: Base = text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+        let other: Option<Base> = text.and_then(|text| serde_json::from_str(&text).ok());
+        // The source has sealed it with a data key that this cluster lacks.
+        let is_unreadable = other.is_none() && !change.base.is_empty();
+        let other = other.unwrap_or_default();
         // Without a mark, nothing shows that this cluster still has what it has sent.
         let is_unconfirmed = self.own_mark < other.mark || other.mark == 0 && !other.entries.is_empty();
         let has_gone_back = other.epoch >= base.epoch && is_unconfirmed;
@@ -181,7 +187,7 @@ impl Mirroring<'_> {
                 "later settings of this source have crossed before: try again, or pass --overwrite if it went back in time",
             ));
         }
-        if has_gone_back || has_source_gone_back {
+        if has_gone_back || has_source_gone_back || takes_over && is_unreadable {
             base.forget();
         }
         Ok(base)
