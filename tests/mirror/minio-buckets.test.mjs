@@ -46,3 +46,36 @@ test("deleted buckets", async (t) => {
     await s3.headObject({ Bucket: "kept", Key: "file" });
   });
 });
+
+test("a bucket that is deleted after a rehearsal is emptied and closed", async (t) => {
+  const { minio, site } = await startSides(t);
+  const mirror = new Mirror(site.scope, minio, site);
+  await minio.s3.createBucket({ Bucket: "old" });
+  await minio.s3.putObject({ Bucket: "old", Key: "file", Body: "x" });
+  await minio.s3.putBucketPolicy({ Bucket: "old", Policy: publicPolicy("old") });
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  await minio.s3.deleteObject({ Bucket: "old", Key: "file" });
+  await minio.s3.deleteBucket({ Bucket: "old" });
+
+  assert.match(await mirror.exits(4), /bucket old was promoted/);
+  assert.equal((await mirror.pass(0, "--overwrite", "--allow-empty-source")).deleted, 1);
+  await mirror.exits(0, "--promote", "--prefer=source");
+  assert.equal(await anonymousStatus(site, "old/file"), 401);
+});
+
+test("a private object whose overwrite is held is not published by the promotion", async (t) => {
+  const { minio, inward } = await startSides(t);
+  const report = { Bucket: "reports", Key: "report" };
+  const mirror = inward("reports");
+  await minio.s3.createBucket({ Bucket: "reports" });
+  await minio.s3.putObject({ ...report, Body: "private draft" });
+  await mirror.pass();
+  await minio.s3.deleteObject(report);
+  await mirror.exits(1);
+  await minio.s3.putObject({ ...report, Body: "public final" });
+  await minio.s3.putBucketPolicy({ Bucket: "reports", Policy: publicPolicy("reports") });
+
+  await mirror.exits(1);
+  assert.match(await mirror.exits(4, "--promote", "--held-deletes=apply"), /bucket reports would become public.*--loosen-settings/);
+});

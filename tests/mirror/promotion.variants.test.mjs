@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { Scope } from "../harness/scope.mjs";
 import { addUser, mcAdmin, reads } from "./accounts.mjs";
 import { LAST_REQUEST, overtaken, REHEARSAL } from "./overtaking.mjs";
-import { anonymousStatus, keysOf, Mirror, setBucket, startSites } from "./sites.mjs";
+import { anonymousStatus, keysOf, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 
 for (const [delayed, moment] of [[REHEARSAL, "its rehearsal"], [LAST_REQUEST, "its last request"]]) {
   test(`a bucket that became private during ${moment} stays private`, async (t) => {
@@ -38,4 +38,22 @@ test("a secret that was replaced during its last request stays replaced", async 
   const output = await slow.exits(0, "--promote");
   assert.deepEqual([await reads(b, "docs/file", "ann"), await reads(b, "docs/file", "ann", "new-password")], [false, true]);
   assert.match(output, /secret: replaced/);
+});
+
+test("a failback does not publish the second site's private files under a setting that never crossed", async (t) => {
+  const scope = Scope.of(t);
+  const [a, b] = await startSites(scope);
+  await setBucket(a, "docs", "");
+  const mirror = new Mirror(scope, a, b);
+  await mirror.pass();
+  await setBucket(a, "docs", "public_read = true");
+  await mirror.exits(0, "--promote");
+  await b.put("docs/secret", "private");
+
+  const back = reversed(a, b);
+  await back.exits(0, "--overwrite");
+  assert.match(await back.exits(4, "--promote"), /own settings of bucket docs would make files public.*--loosen-settings/);
+  await back.exits(0, "--promote", "--loosen-settings", "--dry-run");
+  await back.exits(0, "--promote", "--discard-target-changes");
+  assert.equal(await anonymousStatus(a, "docs/secret"), 401);
 });

@@ -187,8 +187,12 @@ impl Bucket {
         let first_page = guard.on_comparing().await?;
         let settings = migration.begin().await?;
         let mut tally = self.compare(mode).await?;
-        let compared =
-            Compared { has_gaps: tally.has_gaps, has_failures: tally.failed > 0, is_done: tally.is_done() };
+        let compared = Compared {
+            has_gaps: tally.has_gaps,
+            has_failures: tally.failed > 0,
+            has_held_overwrites: tally.losses.grave > 0,
+            is_done: tally.is_done(),
+        };
         let verdict = migration.end(settings, compared).await?;
         tally.differed += u64::from(verdict.have_changed);
         tally.unread = verdict.unread;

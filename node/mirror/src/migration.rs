@@ -32,7 +32,7 @@ pub(crate) struct Arrival {
     pub(crate) source: String,
     /// The settings that the promotion brings.
     pub(crate) bucket: StoredBucket,
-    /// The source had these settings both before and after a whole comparison, and none has begun since.
+    /// The source had these settings both before and after a whole comparison that left no outdated object, and none has begun since.
     pub(crate) is_settled: bool,
     /// As of the last comparison.
     left_behind: Vec<String>,
@@ -73,6 +73,8 @@ pub(crate) struct Compared {
     pub(crate) has_gaps: bool,
     /// Some key could not be copied.
     pub(crate) has_failures: bool,
+    /// Some object was not overwritten, or some other grave loss was not made.
+    pub(crate) has_held_overwrites: bool,
     /// It has found nothing to do.
     pub(crate) is_done: bool,
 }
@@ -170,7 +172,7 @@ impl Migration {
             .record(|arrival| {
                 arrival.bucket = after.bucket.clone();
                 arrival.is_complete = !compared.has_gaps && !compared.has_failures;
-                arrival.is_settled = !have_changed && !compared.has_gaps;
+                arrival.is_settled = !have_changed && arrival.is_complete && !compared.has_held_overwrites;
                 arrival.left_behind = [&after.left_behind[..], &after.unread, &of_objects].concat();
                 arrival.skipped.retain(|_| !has_compared_tags);
                 arrival.has_compared_tags = has_compared_tags;

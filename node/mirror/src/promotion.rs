@@ -18,7 +18,7 @@ use crate::ledger::{Filled, Held, Holds, Ledger, Standing};
 use crate::migration::{Arrival, HIDDEN_KEYS};
 use crate::report::{Action, Change, LeftBehind, Observer};
 use crate::run::{configs_in, survey_target, unix_ms};
-use crate::settings::{Saved, widens};
+use crate::settings::{Saved, widens, widens_for_anybody};
 use crate::sharing::{ROW, Shared, is_live};
 use crate::store::{PROMOTING, Place, Store};
 
@@ -204,6 +204,9 @@ impl Promotion<'_> {
             }
             planned.refusals.extend(self.check_held(bucket).await?);
         }
+        if self.target.is_cluster() && arrivals.is_empty() {
+            planned.refusals.extend(self.check_own_settings(&buckets, &configs, &settings).await?);
+        }
         if self.target.is_cluster() && saved.json.is_empty() {
             self.review_arrivals(&buckets, &arrivals, planned).await?;
         }
@@ -240,12 +243,38 @@ impl Promotion<'_> {
                 && !self.loosen_settings
             {
                 planned.refusals.push(format!(
-                    "bucket {bucket} would become public, and its last comparison has not finished under that policy, so it may have \
-                     files that were never public at the source: run one pass, or pass --loosen-settings"
+                    "bucket {bucket} would become public, and its last comparison has not finished under that policy or has left objects \
+                     outdated, so it may have files that were never public at the source: run one pass, or pass --loosen-settings"
                 ));
             }
         }
         Ok(())
+    }
+
+    /// Answers a refusal for each bucket that keeps settings of its own, which publish files that are private at the source.
+    async fn check_own_settings(
+        &self,
+        buckets: &[String],
+        configs: &BTreeMap<String, String>,
+        rehearsed: &ImportedSettings,
+    ) -> Result<Vec<String>> {
+        if self.loosen_settings || self.prefer == Prefer::Target {
+            return Ok(Vec::new());
+        }
+        let own_configs = configs_in(&survey_target(self.target, String::new()).await?.json);
+        let publishes = |bucket: &&String| {
+            let is_kept = |item: &ImportedSetting| item.kept && item.name == format!("bucket {bucket}");
+            let [theirs, ours] =
+                [configs, &own_configs].map(|all| all.get(*bucket).map_or("", String::as_str));
+            rehearsed.items.iter().any(is_kept) && widens_for_anybody(theirs, ours)
+        };
+        let refusal = |bucket| {
+            format!(
+                "the target's own settings of bucket {bucket} would make files public that are private at the source: take the \
+                 source's with --discard-target-changes, or pass --loosen-settings"
+            )
+        };
+        Ok(buckets.iter().filter(publishes).map(refusal).collect())
     }
 
     /// Warns of each bucket of this source that was promoted before, and so has not followed it.

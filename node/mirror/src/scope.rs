@@ -27,7 +27,7 @@ pub(crate) async fn wanted_pairs(run: &Run, is_start: bool) -> Result<Vec<Pair>>
         if searches {
             let gone = match run.source.is_cluster() && run.target.is_cluster() {
                 true => gone_at_source(run, &names, &sources).await?,
-                false => orphaned_standbys(run, &names).await?,
+                false => orphaned_copies(run, &names).await?,
             };
             let is_crowded = names.len() + gone.len() > BUCKETS_MAX;
             for bucket in gone {
@@ -76,15 +76,21 @@ fn no_bucket(pair: &Pair) -> Error {
     Kind::Invalid.because(format!("the source has no bucket {}", pair.from))
 }
 
-/// With S3 on a side: the target's standbys of buckets that the source has deleted. `names` are those that it lists.
-async fn orphaned_standbys(run: &Run, names: &BTreeSet<String>) -> Result<Vec<String>> {
+/// With S3 on a side: the target's copies of buckets that the source has deleted, also those promoted in a rehearsal. `names` are those that it lists.
+async fn orphaned_copies(run: &Run, names: &BTreeSet<String>) -> Result<Vec<String>> {
     let mut gone = Vec::new();
     for bucket in unless_refused(run.target.buckets().await)? {
         if names.contains(&bucket) {
             continue;
         }
         let sources = unless_refused(run.target.sources(std::slice::from_ref(&bucket)).await)?;
-        if sources.get(&bucket) == Some(&run.source_id())
+        let source = match sources.get(&bucket) {
+            Some(id) if id.is_empty() && run.target.is_cluster() => {
+                Some(Ledger { store: &*run.target, bucket: &bucket }.read::<Standing>().await?.source)
+            }
+            id => id.cloned(),
+        };
+        if source == Some(run.source_id())
             && (run.source.is_cluster()
                 || run.source.lacks_bucket(&bucket).await.map_err(Error::at_source)?)
         {

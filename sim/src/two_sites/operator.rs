@@ -340,8 +340,8 @@ impl History {
             .iter()
             .filter(|stored| stored.body.is_some_and(|body| !self.record.public.contains(&body)))
         {
-            let is_own_choice =
-                output.settings.iter().any(|it| it.kept && it.name == format!("bucket {}", stored.bucket));
+            let is_own_choice = promotion.prefer == Prefer::Target
+                && output.settings.iter().any(|it| it.kept && it.name == format!("bucket {}", stored.bucket));
             let is_listed = output
                 .lines
                 .iter()
