@@ -48,7 +48,7 @@ pub(super) async fn is_like_minio(endpoint: &Arc<Endpoint>) -> Result<bool> {
     }
     match endpoint.call_path("minio/health/live", Signature::None).attempt().await? {
         Ok(answer) => Ok(answer.body().len() < 16),
-        Err(refusal) if refusal.kind() == Kind::Unavailable => Err(refusal.into()),
+        Err(refusal) if refusal.kind() == Kind::Unavailable && !refusal.is_proxy_404() => Err(refusal.into()),
         Err(_) => Ok(false),
     }
 }
@@ -66,7 +66,7 @@ pub(super) async fn quota(endpoint: &Arc<Endpoint>, bucket: &str) -> Result<Quot
         {
             Ok(Quota::default())
         }
-        Err(refusal) => Err(refusal.into()),
+        Err(refusal) => Err(refusal.of_setting()),
     }
 }
 

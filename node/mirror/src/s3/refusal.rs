@@ -95,6 +95,12 @@ impl Refusal {
         self.status == 404 && self.code.is_empty() && !self.is_bare
     }
 
+    /// The error for a setting that stays unread. A proxy may block its path for good, so a retry would not help.
+    pub(super) fn of_setting(self) -> Error {
+        let kind = if self.is_proxy_404() { Kind::Invalid } else { self.kind() };
+        Error { kind, ..self.into() }
+    }
+
     /// MinIO answers so for a corrupt object, and asks for a minute's pause as if it were busy.
     pub(super) fn is_unreadable(&self) -> bool {
         self.code == "SlowDownRead"

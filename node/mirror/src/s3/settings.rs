@@ -15,7 +15,7 @@ use s3s::dto::{
 
 use super::admin;
 use super::http::Endpoint;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Kind, Result};
 use crate::store::SourceSettings;
 
 /// As for a document that a client sends.
@@ -105,11 +105,7 @@ impl<'a> SettingsReader<'a> {
             }
             Ok(answer) => Ok(Some(answer.into_body())),
             Err(refusal) if refusal.proves_unset(is_supported) => Ok(None),
-            // A proxy may block one subresource for good.
-            Err(refusal) if refusal.is_proxy_404() => {
-                Err(Kind::Invalid.because(Error::from(refusal).message))
-            }
-            Err(refusal) => Err(refusal.into()),
+            Err(refusal) => Err(refusal.of_setting()),
         });
         let text = self
             .readable(name, document)?
