@@ -1,13 +1,19 @@
 // A restore hides no object, publishes none unasked, and says where a lock or an ACL differs.
 
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
 import { createSecrets } from "../harness/cluster.mjs";
+import { Link } from "../harness/link.mjs";
 import { Scope } from "../harness/scope.mjs";
-import { assertFails, Server } from "../harness/server.mjs";
+import { assertFails, MIB, Server } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
+import { until } from "../harness/wait.mjs";
+import { answers } from "../s3/harness/objects.mjs";
+import { Wire } from "../s3/harness/wire.mjs";
 
 test("restores", async (t) => {
   const scope = Scope.of(t);
@@ -68,6 +74,36 @@ test("restores", async (t) => {
     assert.equal(await read(source, "opened/payroll"), 404);
     await source.cli.run("restore", "opened", "--publish");
     assert.equal(await read(source, "opened/payroll", { token: null }), "payroll");
+  });
+
+  await t.test("a deleted file with a public ACL is not restored without its marker", async () => {
+    await configure(source, "acls", "versioning = true\nobject_acls = true");
+    const { id, token } = await source.json("key", "create", "s3", "--role=admin");
+    const wire = new Wire(source.url, { accessKeyId: id, secretAccessKey: token });
+    await answers(wire.send("PUT", "/acls/k", { body: "withdrawn", headers: { "x-amz-acl": "public-read" } }), "200");
+    await source.cli.run("rm", "acls/k");
+    await backUp("acls");
+    await configure(target, "acls", "versioning = true\nobject_acls = true\npublic_read = true");
+    assert.equal((await target.json("restore", "acls")).restored, 2);
+    assert.equal(await read(target, "acls/k", { token: null }), 404);
+  });
+
+  await t.test("a bucket that becomes private during its backup is restored private", async () => {
+    await source.put("aaa-slow/large", randomBytes(4 * MIB));
+    await configure(source, "closing", "public_read = true");
+    const link = await Link.open(scope, source.port);
+    link.down.bitsPerSecond = 4e6;
+    const backup = scope.spawn("backup", binary, ["backup", "whole", `--endpoint=${link.url}`, "--endpoints-only", secrets.cliFlag]);
+    await until("the backup reads the first bucket", () => link.down.bytes > 100_000);
+    backup.kill("SIGSTOP");
+    await configure(source, "closing", "");
+    await source.put("closing/secret", "secret");
+    link.down.bitsPerSecond = Infinity;
+    backup.kill("SIGCONT");
+    assert.equal(await backup.exited, 0, backup.stderr);
+    assert.match(backup.stderr, /bucket closing has withdrawn access during the backup/);
+    await target.cli.run("restore", "whole", "closing");
+    assert.deepEqual([await read(target, "closing/secret"), await read(target, "closing/secret", { token: null })], ["secret", 401]);
   });
 
   await t.test("a later generation's legal holds are named, and --overwrite places them on the same versions", async () => {

@@ -6,8 +6,10 @@ use std::pin::pin;
 use futures_util::future::{Either, ready};
 use futures_util::{TryStreamExt as _, stream};
 use holdfast::Client;
+use serde_json::Value;
 
 use crate::bodies::Bodies;
+use crate::bucket_settings::ParseConfig;
 use crate::error::Error;
 use crate::fetcher::{Fetched, Fetcher};
 use crate::folder::Folder;
@@ -18,6 +20,7 @@ use crate::listing::Listing;
 use crate::manifest::{Earlier, Entry};
 use crate::progress::{Meter, Observer};
 use crate::scope::Scope;
+use crate::strictest::Strictest;
 use crate::window::OBJECTS_MAX;
 
 /// What a backup has done.
@@ -37,6 +40,7 @@ pub async fn backup(
     client: &Client,
     folder: &Folder,
     scope: &Scope,
+    parse: ParseConfig,
     observer: &dyn Observer,
 ) -> Result<BackedUp, Error> {
     client.use_attributes();
@@ -96,6 +100,7 @@ pub async fn backup(
     if draft.summary.objects == 0 {
         observer.on_warning("the generation holds no objects");
     }
+    let settings = without_withdrawn(settings, &client.export_settings(bucket).await?, parse, observer);
     let generation = draft.commit(&settings)?;
     // What is left there is of objects that were replaced, and the next run empties it as well.
     drop(fs::remove_dir_all(folder.partial_path()));
@@ -112,6 +117,27 @@ pub async fn backup(
         transferred: fetcher.transferred.get(),
         transferred_bytes: meter.moved_bytes(),
     })
+}
+
+/// The settings from `before` the objects were read, without the access that their buckets have lost by the time `after` it. An
+/// object may have been written because its bucket had become private.
+fn without_withdrawn(before: String, after: &str, parse: ParseConfig, observer: &dyn Observer) -> String {
+    let [mut settings, after] =
+        [&*before, after].map(|json| serde_json::from_str::<Value>(json).unwrap_or_default());
+    let mut has_changed = false;
+    let buckets = settings.get_mut("buckets").and_then(Value::as_object_mut);
+    for (name, bucket) in buckets.into_iter().flatten() {
+        let Some(is_disputed) = (Strictest { name, bucket, parse }).take_from(after["buckets"].get(name))
+        else {
+            continue;
+        };
+        has_changed = true;
+        let saved = if is_disputed { "no access settings" } else { "the stricter settings" };
+        observer.on_warning(&format!(
+            "bucket {name} has withdrawn access during the backup, so the generation has {saved} for it"
+        ));
+    }
+    if has_changed { format!("{settings:#}\n") } else { before }
 }
 
 /// Continues that of the newest generation with the same data key. A cluster that cannot write is still backed up.

@@ -32,7 +32,7 @@ pub(crate) enum Outcome {
     Edited(Vec<&'static str>),
     /// It is a delete marker that would hide the cluster's object, or was deleted by such a marker.
     Undeleted,
-    /// It was private, and anybody could read it now.
+    /// It or another version of its key was private, and anybody could read that now.
     Withheld,
     Failed(String),
 }
@@ -90,6 +90,7 @@ impl Histories<'_> {
             (Some(current), _) if is_same(current, newest) => *outcome = Outcome::Unchanged,
             (Some(current), Outcome::Edited(_)) if !self.replaces(newest, current) => {}
             (Some(current), _) if !self.replaces(newest, current) => *outcome = Outcome::Newer,
+            _ if self.exposure.would_publish(newest) => *outcome = Outcome::Withheld,
             _ => *outcome = self.put(newest, Write::OnTop, &mut target).await?,
         }
         Ok(outcomes.into_iter().zip(saved).collect())
@@ -163,6 +164,14 @@ impl Histories<'_> {
                 outcomes[from] = Outcome::Undeleted;
             }
         }
+        // A part of the history would make a deleted or replaced object current.
+        if appended.iter().any(|from| !saved[*from].is_marker() && self.exposure.would_publish(&saved[*from]))
+        {
+            for from in appended {
+                outcomes[from] = Outcome::Withheld;
+            }
+            return Ok(());
+        }
         let covers_object = appended.iter().skip(1).any(|from| saved[*from].is_marker());
         let is_recorded = (was_begun || covers_object) && !self.options.dry_run;
         if is_recorded && !was_begun {
@@ -188,9 +197,6 @@ impl Histories<'_> {
 
     /// Adds the copy to `versions`. A write since their listing stays.
     async fn put(&self, entry: &Entry, write: Write, versions: &mut Vec<Item>) -> Result<Outcome, Error> {
-        if self.exposure.would_publish(entry) {
-            return Ok(Outcome::Withheld);
-        }
         let stored = match self.options.dry_run {
             true => self.archive.body(entry).map(drop),
             false => Box::pin(self.upload(entry, write, versions)).await.map(|copy| versions.push(copy)),

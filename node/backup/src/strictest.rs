@@ -31,7 +31,24 @@ impl Strictest<'_> {
     }
 
     fn take_withdrawals(&mut self, witness: &Witness) -> Option<String> {
-        let last = witness.bucket(self.name).cloned().unwrap_or_else(|| as_deleted(self.bucket));
+        let is_disputed = self.take_from(witness.bucket(self.name))?;
+        let is_damaged = witness.settings.is_err();
+        let gets = if is_disputed || is_damaged {
+            "no access settings, because of"
+        } else {
+            "its access settings from"
+        };
+        let has = if is_damaged { "is damaged and may have" } else { "has" };
+        Some(format!(
+            "bucket {} gets {gets} generation {}, which {has} withdrawn access: --overwrite --loosen-settings restores the chosen ones",
+            self.name, witness.name
+        ))
+    }
+
+    /// Takes the access settings of a `later` state of the bucket, or of its deletion, if those withdraw something. `None`: they
+    /// do not. Otherwise it answers whether they also allow something new, which leaves the bucket without any.
+    pub(crate) fn take_from(&mut self, later: Option<&Value>) -> Option<bool> {
+        let last = later.cloned().unwrap_or_else(|| as_deleted(self.bucket));
         let texts =
             [&*self.bucket, &last].map(|bucket| bucket["config"].as_str().unwrap_or_default().to_owned());
         let old = (self.parse)(&texts[0])?;
@@ -51,17 +68,7 @@ impl Strictest<'_> {
             config.extend(kept);
             self.bucket["config"] = config.to_string().into();
         }
-        let is_damaged = witness.settings.is_err();
-        let gets = if is_disputed || is_damaged {
-            "no access settings, because of"
-        } else {
-            "its access settings from"
-        };
-        let has = if is_damaged { "is damaged and may have" } else { "has" };
-        Some(format!(
-            "bucket {} gets {gets} generation {}, which {has} withdrawn access: --overwrite --loosen-settings restores the chosen ones",
-            self.name, witness.name
-        ))
+        Some(is_disputed)
     }
 }
 

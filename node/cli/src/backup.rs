@@ -89,7 +89,8 @@ impl Backup {
         if let Some(warning) = node_env::real::open_folder_warning(&self.folder) {
             eprintln!("warning: {warning}");
         }
-        let made = node_backup::backup(&client, &folder, scope, &Shown::new(self.json)).await?;
+        let parse = |config: &str| node_objects::parse_bucket_config(config).ok();
+        let made = node_backup::backup(&client, &folder, scope, parse, &Shown::new(self.json)).await?;
         let (name, summary) = (&made.generation.name, &made.generation.summary);
         if !self.json {
             let (bytes, moved) = (HumanBytes(summary.bytes), HumanBytes(made.transferred_bytes));
