@@ -11,8 +11,6 @@ pub mod lock;
 pub mod policy;
 pub mod tags;
 
-use std::time::UNIX_EPOCH;
-
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error, xml};
 
@@ -31,7 +29,25 @@ pub fn to_xml(document: &impl xml::Serialize) -> S3Result<String> {
 /// 0 for a time before 1970.
 pub fn unix_ms(at: &Timestamp) -> u64 {
     let mut text = Vec::new();
-    at.format(TimestampFormat::DateTime, &mut text).ok();
-    let time = str::from_utf8(&text).ok().and_then(|text| humantime::parse_rfc3339(text).ok());
-    time.and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map_or(0, |since| since.as_millis() as u64)
+    // The other formats print the local time of its offset as if that were UTC.
+    at.format(TimestampFormat::EpochSeconds, &mut text).ok();
+    let seconds = str::from_utf8(&text).ok().and_then(|text| text.parse::<f64>().ok());
+    (seconds.unwrap_or(0.0) * 1000.0).round() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_counts_with_its_offset() {
+        let ms = |text| unix_ms(&Timestamp::parse(TimestampFormat::DateTime, text).unwrap());
+        for text in
+            ["2027-01-05T16:00:00.007Z", "2027-01-05T08:00:00.007-08:00", "2027-01-06T01:00:00.007+09:00"]
+        {
+            assert_eq!(ms(text), 1_799_164_800_007, "{text}");
+        }
+        assert_eq!(ms("9999-12-31T23:59:59.999Z"), 253_402_300_799_999);
+        assert_eq!(ms("1969-12-31T23:59:59Z"), 0);
+    }
 }
