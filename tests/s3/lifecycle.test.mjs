@@ -86,6 +86,15 @@ test("lifecycle", async (t) => {
     assert.deepEqual(await rulesOf(Bucket), rules);
   });
 
+  await t.test("a number is not cut at its first other character", async () => {
+    for (const days of ["3,650", "3 650", "3.5", "3e2", "3d"]) {
+      const rule = `<Rule><Status>Enabled</Status><Filter/><Expiration><Days>${days}</Days></Expiration></Rule>`;
+      const { outcome } = await cluster.wire().send("PUT", `/${Bucket}?lifecycle`, { body: `<LifecycleConfiguration>${rule}</LifecycleConfiguration>` });
+      assert.deepEqual([days, outcome], [days, "400 MalformedXML"]);
+    }
+    assert.deepEqual(await rulesOf(Bucket), rules);
+  });
+
   await t.test("a filter that is not understood does not become the whole bucket", async () => {
     for (const filter of ["tmp/", "<And>tmp/</And>", "<Prefix/>tmp/", "<!-- old -->tmp/", "<?pi?>tmp/", "<prefix>tmp/</prefix>", "<Prefix><![CDATA[tmp/]]></Prefix>"]) {
       const rule = `<Rule><Status>Enabled</Status><Filter>${filter}</Filter><Expiration><Days>1</Days></Expiration></Rule>`;

@@ -1,10 +1,14 @@
-//! Refuses the XML that s3s would skip: `<Filter>tmp/</Filter>` would expire a whole bucket, and CDATA delete another key.
+//! Refuses the XML that s3s would skip: `<Filter>tmp/</Filter>` would expire a whole bucket, CDATA delete another key, and
+//! `<Days>3,650</Days>` mean three days.
 
 use s3s::{S3Result, s3_error};
 
 /// Elements that hold only elements, beside those whose name ends in `Configuration`.
 const CONTAINERS: &str = "AbortIncompleteMultipartUpload AccessControlList And CORSRule DefaultRetention Delete Expiration Filter \
     FilterRule Grant LegalHold NoncurrentVersionExpiration Object Retention Rule S3Key Tag TagSet Tagging";
+/// Elements that hold an integer, which s3s reads only up to its first other character.
+const NUMBERS: &str = "Days DaysAfterInitiation MaxAgeSeconds NewerNoncurrentVersions NoncurrentDays ObjectSizeGreaterThan \
+    ObjectSizeLessThan PartNumber Size Years";
 const NAME_BYTES_MAX: usize = 64;
 
 /// Follows a document as it arrives.
@@ -14,6 +18,8 @@ pub(crate) struct SkippedXml {
     tag: Vec<u8>,
     is_in_tag: bool,
     refuses_text: bool,
+    /// The element whose integer is being read, if any.
+    number: Option<&'static str>,
     previous: u8,
 }
 
@@ -38,6 +44,7 @@ impl SkippedXml {
             (b'>', true) => {
                 let name = self.tag.split(u8::is_ascii_whitespace).next().unwrap_or_default();
                 self.is_in_tag = false;
+                self.number = NUMBERS.split(' ').find(|number| number.as_bytes() == name);
                 self.refuses_text = previous == b'/'
                     || name.starts_with(b"/")
                     || name.ends_with(b"Configuration")
@@ -54,6 +61,13 @@ impl SkippedXml {
                     "an element must follow <{}>, not text",
                     self.tag.escape_ascii()
                 ));
+            }
+            (_, false) if let Some(name) = self.number => {
+                let is_sign = matches!(byte, b'+' | b'-') && previous == b'>';
+                let continues = byte.is_ascii_digit() && !previous.is_ascii_whitespace();
+                if !(is_sign || continues || byte.is_ascii_whitespace()) {
+                    return Err(s3_error!(MalformedXML, "<{name}> takes a whole number, in digits only"));
+                }
             }
             _ => {}
         }
