@@ -65,12 +65,14 @@ pub(crate) async fn put_bucket_notification_configuration(
         if arn.starts_with("arn:minio:") && (hooks.has_target(&name) || old.contains_key(&arn)) {
             name = format!("arn:minio:sqs::{name}:webhook");
         }
+        let mut keys = keys_of(rules)?;
         if arn.starts_with("arn:minio:") {
+            keys = without_wildcards(keys)?;
             // `mc event add` asks for reads unless it is told otherwise. The stored configuration shows that they are left out.
             events.retain(|event| event.as_ref() != "s3:ObjectAccessed:*");
         }
         let (name, filter) =
-            (&name, Filter { id: id.unwrap_or_default(), kinds: kinds_of(&events)?, ..keys_of(rules)? });
+            (&name, Filter { id: id.unwrap_or_default(), kinds: kinds_of(&events)?, ..keys });
         // S3 cannot tell `created` from `replaced`, and a client that adds a configuration sends the others back.
         let same =
             old.get(name).into_iter().flatten().find(|known| shown(name, known) == shown(name, &filter));
@@ -129,6 +131,16 @@ fn kinds_of(events: &[Event]) -> S3Result<BTreeSet<EventKind>> {
         ));
     }
     Ok(asked.flat_map(|(.., kinds)| *kinds).copied().collect())
+}
+
+/// MinIO takes a `*` for any text. After a prefix or before a suffix it adds nothing.
+fn without_wildcards(filter: Filter) -> S3Result<Filter> {
+    let prefix = filter.prefix.trim_end_matches('*').to_owned();
+    let suffix = filter.suffix.trim_start_matches('*').to_owned();
+    if prefix.contains('*') || suffix.contains('*') {
+        return Err(s3_error!(InvalidArgument, "a filter's * may only end its prefix or begin its suffix"));
+    }
+    Ok(Filter { prefix, suffix, ..filter })
 }
 
 fn keys_of(rules: Option<NotificationConfigurationFilter>) -> S3Result<Filter> {

@@ -100,6 +100,12 @@ test("events", async (t) => {
     }
   });
 
+  await t.test("a wildcard at the open end of a filter is dropped, and any other is refused", async () => {
+    await store.run(`mc event add s/one ${ARN} --event put --prefix 'up/*' --suffix '*.jpg'`);
+    assert.deepEqual((await store.json("mc event ls s/one")).map(({ prefix, suffix }) => [prefix, suffix]), [["up/", ".jpg"]]);
+    await store.refuses(`mc event add s/two ${ARN} --event put --prefix 'users/*/in/'`, /may only end its prefix/);
+  });
+
   await t.test("an unknown target is refused by name", () => store.refuses("mc event add s/one arn:minio:sqs::ABSENT:webhook", /ABSENT/));
 });
 
