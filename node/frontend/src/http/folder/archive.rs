@@ -125,11 +125,22 @@ impl Archiver {
     ) -> Result<(), Error> {
         let object = opened.object();
         let modified = UtcDateTime::from_unix((object.modified_unix_ms / 1000) as i64);
+        // Without Unix permissions, Info-ZIP takes the names for those of MS-DOS, and fails on any that is not ASCII.
         if name.ends_with('/') {
-            return archive.new_dir(name).last_modified(modified).create().map(drop).map_err(unwritable);
+            return archive
+                .new_dir(name)
+                .unix_permissions(0o040_755)
+                .last_modified(modified)
+                .create()
+                .map(drop)
+                .map_err(unwritable);
         }
-        let (mut entry, config) =
-            archive.new_file(name).last_modified(modified).start().map_err(unwritable)?;
+        let (mut entry, config) = archive
+            .new_file(name)
+            .unix_permissions(0o100_644)
+            .last_modified(modified)
+            .start()
+            .map_err(unwritable)?;
         let mut data = config.wrap(&mut entry);
         let mut pieces = opened.bytes(0..object.size);
         while let Some(piece) = pieces.try_next().await? {
