@@ -180,4 +180,16 @@ test("a site's rules", async (t) => {
     await node.cli.run("site", "rollback", "www");
     assert.equal((await redirects("/home", 301, "/"))["x-frame-options"], "DENY");
   });
+
+  await t.test("a returning visitor loses a header that a deploy has removed", async () => {
+    const { etag } = await serves("/", 200, pageOf(1));
+    await serves("/", 304, "", { "if-none-match": etag });
+    await deploy(node, release(1));
+    assert.equal((await serves("/", 200, pageOf(1), { "if-none-match": etag }))["x-frame-options"], undefined);
+  });
+
+  await t.test("a rollback passes over the release that was rolled back before", async () => {
+    await node.cli.run("site", "rollback", "www");
+    assert.equal((await serves("/", 200, pageOf(1)))["x-frame-options"], "DENY");
+  });
 });

@@ -74,10 +74,10 @@ impl Releases {
         self.releases.extract_if(after_live.., |release| numbers.contains(&release.number())).collect()
     }
 
-    /// The newest that is older than the live one.
+    /// Of those that are older than the live one, the one that was live last. So a release that was rolled back is passed over.
     pub fn previous(&self) -> Option<&Release> {
         let live = self.releases.first()?.number();
-        self.releases.iter().filter(|release| release.number() < live).max_by_key(|release| release.number())
+        self.releases.iter().find(|release| release.number() < live)
     }
 
     /// Whether a key is in the folder of any release.

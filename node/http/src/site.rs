@@ -67,7 +67,9 @@ pub async fn answer(
         Found::Object(_, Answer::Folder) => (to_other_slash(&parts.uri, "./", "/"), Caching::Own),
         Found::Object(_, Answer::Page) => (to_other_slash(&parts.uri, "../", ""), Caching::Own),
         Found::Object(opened, answer) => {
-            let response = Box::pin(file(api, parts, charge, &opened, Served { request, answer })).await?;
+            let response =
+                Box::pin(file(api, parts, charge, &opened, Served { request, answer, of_path: &of_path }))
+                    .await?;
             let is_served = response.status().is_success() || response.status() == StatusCode::NOT_MODIFIED;
             let stands_in = answer != Answer::File && is_html(opened.object());
             let caching = match (is_served, stands_in) {
@@ -86,6 +88,8 @@ pub async fn answer(
 struct Served<'a> {
     request: Request<'a>,
     answer: Answer,
+    /// What `_headers` gives the path.
+    of_path: &'a [(String, String)],
 }
 
 async fn file(
@@ -93,14 +97,14 @@ async fn file(
     parts: &request::Parts,
     charge: &Arc<Charge>,
     opened: &Opened,
-    Served { request, answer }: Served<'_>,
+    Served { request, answer, of_path }: Served<'_>,
 ) -> Result<Response<Body>, Error> {
     let status = if let Answer::Substitute(status) = answer { status_of(status) } else { StatusCode::OK };
     let is_found = status == StatusCode::OK;
     let is_head = parts.method == Method::HEAD;
     let object = opened.object();
-    // The tag is the contents' hash, so it outlasts a deploy. Dates do not count: a rollback takes them back.
-    let hash = hex(&object.hash);
+    // Dates do not count: a rollback takes them back.
+    let hash = tag_of(object, of_path);
     let matches = |name, weak| {
         Tags::parse(&parts.headers, name)
             .map(|tags| tags.filter(|_| is_found).map(|tags| tags.matches(&hash, weak)))
@@ -136,6 +140,19 @@ async fn file(
     headers.insert(VARY, HeaderValue::from_static("accept-encoding"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     Ok(response)
+}
+
+/// The contents' hash, which outlasts a deploy. It also covers the path's headers, since a 304 cannot take one back.
+fn tag_of(object: &Object, of_path: &[(String, String)]) -> String {
+    if of_path.is_empty() {
+        return hex(&object.hash);
+    }
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(&object.hash);
+    for (name, value) in of_path {
+        hasher.update(format!("{name}: {value}\n").as_bytes());
+    }
+    hex(hasher.finalize().as_bytes())
 }
 
 /// Adds what `_headers` gives the path. Its `Vary` adds to the node's, and its other headers replace the node's.

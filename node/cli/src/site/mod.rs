@@ -26,7 +26,7 @@ pub enum SiteCommand {
     Rollback {
         #[command(flatten)]
         site: Site,
-        /// Its number, from `site list` [default: the one before the live one]
+        /// Its number, from `site list` [default: the older release that was live last]
         release: Option<u64>,
     },
     /// Delete releases that are not live, with all their files
