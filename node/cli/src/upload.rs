@@ -77,16 +77,23 @@ impl UploadCommand {
                 client.abort_upload(upload).await?;
             }
         }
-        if listed.truncated {
-            eprintln!(
-                "warning: only the 1000 largest uploads were looked at: give a longer prefix, or repeat an abort"
-            );
-        }
         print_rows(
             listed.uploads.iter().map(|upload| row(upload, uploads.json)).collect(),
             &COLUMNS,
             uploads.json,
-        )
+        )?;
+        let truncated = "only the 1000 largest uploads were looked at";
+        match self {
+            _ if !listed.truncated => {}
+            Self::Abort { id: None, .. } => {
+                let advice =
+                    if listed.uploads.is_empty() { "give a longer prefix" } else { "repeat the command" };
+                return Err(Failure::failed(format!("{truncated}, so others may be left: {advice}")));
+            }
+            Self::Abort { .. } => {}
+            Self::List(_) => eprintln!("warning: {truncated}: give a longer prefix"),
+        }
+        Ok(())
     }
 }
 

@@ -13,7 +13,7 @@ use node_access::reach::Reach;
 use node_backend::request::{Head, Put, invalid};
 use node_replication::{locked, no_such_version};
 
-use super::reader::{Found, Key};
+use super::reader::{Found, Key, MARKERS_MAX};
 use super::{VersionApi, object_entry};
 use crate::copier::new_object;
 use crate::usage::quota::Step;
@@ -114,6 +114,11 @@ impl VersionApi<'_> {
             }
             let entry = reader.deleted(&key, deadline).await?.ok_or_else(nothing)?.entry;
             reach.check_entry(name, &entry)?;
+            if entry.is_marker() {
+                return Err(invalid(format!(
+                    "an undelete looks behind at most {MARKERS_MAX} delete markers: restore a version by its id"
+                )));
+            }
             let revive = Change::Revive { seen: key.versions.revision, number: entry.number };
             let changed = self.change(operation, Condition::Always, revive).await?;
             Ok(changed.map(|changed| Entry { version: changed.version, ..entry }.into_record()))

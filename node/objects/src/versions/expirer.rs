@@ -71,6 +71,9 @@ enum Mode<'a> {
     Delete(&'a Snapshot),
 }
 
+/// A key that changes more often than this is being written, and the background scan returns to it.
+const RACES_MAX: usize = 16;
+
 /// What one step finds due of a key.
 #[derive(Default)]
 struct Step {
@@ -81,6 +84,8 @@ struct Step {
     next: Option<u64>,
     /// Without a write, nothing of what the step has judged is due before this time.
     earliest_unix_ms: Option<u64>,
+    /// The key has changed since it was read, so the step has not removed all that it found.
+    is_outdated: bool,
 }
 
 /// The outcome of all steps on a key.
@@ -192,7 +197,9 @@ impl Expirer {
         };
         let (mut entries, mut next) = (Vec::new(), next_after.map(|after| Position { after, version: None }));
         for key in &keys {
-            let step = pass.step(key, first).await?;
+            let named =
+                |error: Error| Error { message: format!("{}: {}", key.name, error.message).into(), ..error };
+            let step = pass.fresh_step(key, first).await.map_err(named)?;
             entries.extend(step.entries);
             if step.next.is_some() || entries.len() >= LIST_LIMIT_MAX || began.elapsed() >= PAGE_TIME {
                 let version = step.next.map(|number| VersionId::Numbered { epoch: 1, number });
@@ -313,6 +320,19 @@ impl Pass<'_> {
         Ok(found)
     }
 
+    /// A step that is repeated if it loses a race, as with the background scan of the same key.
+    async fn fresh_step(&self, key: &Key, first: u64) -> Result<Step, Error> {
+        let mut step = self.step(key, first).await?;
+        for _ in 0..RACES_MAX {
+            if !step.is_outdated {
+                break;
+            }
+            let Some(key) = self.reader.key(&key.name, soon()).await? else { break };
+            step = self.step(&key, first).await?;
+        }
+        Ok(step)
+    }
+
     /// Judges a key's versions from the number `first` on, and removes those that are due.
     async fn step(&self, key: &Key, first: u64) -> Result<Step, Error> {
         let step = self.judge(key, first).await?;
@@ -335,7 +355,9 @@ impl Pass<'_> {
             Ok(())
         };
         match removed.await {
-            Err(Error { code: Code::ConditionFailed(_), .. }) => Ok(Step::default()),
+            Err(Error { code: Code::ConditionFailed(_), .. }) => {
+                Ok(Step { is_outdated: true, ..Step::default() })
+            }
             removed => removed.map(|()| step),
         }
     }

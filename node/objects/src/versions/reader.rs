@@ -18,7 +18,7 @@ use tokio::time::Instant;
 /// Reads of one version that may each lose a race with its removal or promotion.
 const ATTEMPTS_MAX: u32 = 8;
 /// Delete markers in a row that are looked beneath. Only S3 stacks them.
-const MARKERS_MAX: usize = 1000;
+pub(super) const MARKERS_MAX: usize = 1000;
 
 /// A key that has a version, at one revision.
 #[derive(Clone)]
@@ -139,7 +139,7 @@ impl Reader {
         Ok(self.store.local_head(&key.name.side(number)).await?.and_then(|copy| of_copy(key, number, copy)))
     }
 
-    /// The newest object beneath a key's delete markers.
+    /// The newest object beneath a key's delete markers. With too many of those, the current marker stands in for it.
     pub(super) async fn deleted(&self, key: &Key, deadline: Instant) -> Result<Option<Deleted>, Error> {
         let mut since_unix_ms = key.current.object.modified_unix_ms;
         for (newer, number) in (0..).zip(key.versions.kept.iter().rev().take(MARKERS_MAX)) {
@@ -150,7 +150,8 @@ impl Reader {
                 Found::Lost => return Err(lost_version(key.versions.id_of(number))),
             }
         }
-        Ok(None)
+        let has_more = key.versions.kept.len() > MARKERS_MAX as u64;
+        Ok(has_more.then(|| Deleted { entry: key.current.clone(), since_unix_ms, newer: MARKERS_MAX as u64 }))
     }
 
     async fn read(

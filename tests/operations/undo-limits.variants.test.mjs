@@ -1,0 +1,42 @@
+// Past a limit, the commands on the trash, expiry and uploads finish their work, or say that they have not.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Scope } from "../harness/scope.mjs";
+import { assertFails, forEachNumber, Server } from "../harness/server.mjs";
+import { answers } from "../s3/harness/objects.mjs";
+import { Wire } from "../s3/harness/wire.mjs";
+
+test("past a limit", async (t) => {
+  const server = await Server.start(Scope.of(t), "node");
+  const { cli } = server;
+  const wire = new Wire(server.url, { accessKeyId: "any", secretAccessKey: "any" });
+  const configure = async (bucket, config) => cli.run("bucket", "set", bucket, await cli.file(config));
+
+  await t.test("a key behind 1,001 delete markers is in the trash, and can be purged", async () => {
+    await configure("markers", "versioning = true");
+    await server.put("markers/d/k", "x");
+    await forEachNumber(1002, () => answers(wire.send("DELETE", "/markers/d/k"), "204"), 4);
+    assert.match(await cli.run("trash", "list", "markers/d/"), /d\/k/);
+    assertFails(await cli.attempt("trash", "undelete", "markers/d/k"), /at most 1000 delete markers/, 2);
+    await cli.run("trash", "purge", "-r", "markers/d/");
+    assert.deepEqual(await server.json("versions", "list", "-r", "markers/"), []);
+  });
+
+  await t.test("expire finishes a key on which the background scan works too", async () => {
+    await configure("hot", "versioning = true");
+    await forEachNumber(3000, () => server.put("hot/k", "x"), 4);
+    await configure("hot", "versioning = true\n[[expire]]\nkeep_versions = 3");
+    await cli.run("expire", "hot");
+    assert.equal((await server.json("versions", "list", "hot/k")).length, 4);
+  });
+
+  await t.test("an abort that has not seen every upload fails", async () => {
+    await configure("uploads", "");
+    await forEachNumber(1001, (number) => answers(wire.send("POST", `/uploads/${number}?uploads`), "200"));
+    assertFails(await cli.attempt("upload", "abort", "uploads", "--all"), /others may be left: repeat the command/);
+    await cli.run("upload", "abort", "uploads", "--all");
+    assert.deepEqual(await server.json("upload", "list", "uploads"), []);
+  });
+});
