@@ -43,7 +43,7 @@ fn ids_of<'a>(status: &'a StatusResponse, name: &str) -> Result<Vec<&'a str>, Fa
     let with_prefix = ids(&|node| !name.is_empty() && node.node_id.starts_with(name));
     let in_zone = ids(&|node| node.zone == name || name.strip_suffix(':') == Some(&node.zone));
     let refusal = match (on_machine.len(), with_prefix.len()) {
-        (0, 1..) if !in_zone.is_empty() => format!(
+        (0, 1..) if !in_zone.is_empty() && in_zone != with_prefix => format!(
             "{name} is a zone, and also begins a node id: give `{name}:` for the zone, or a longer prefix"
         ),
         (0, 1) => return Ok(with_prefix),
@@ -106,6 +106,13 @@ mod tests {
         let status = StatusResponse { nodes: nodes.into(), ..Default::default() };
         assert!(ids_of(&status, "a").is_err());
         assert_eq!(ids_of(&status, "a:").unwrap(), ["b2"]);
+        assert_eq!(ids_of(&status, "a1").unwrap(), ["a1"]);
+    }
+
+    #[test]
+    fn a_node_that_is_its_own_zone_has_its_full_id_as_a_name() {
+        let node = NodeStatus { node_id: "a1".into(), zone: "a1".into(), ..Default::default() };
+        let status = StatusResponse { nodes: vec![node], ..Default::default() };
         assert_eq!(ids_of(&status, "a1").unwrap(), ["a1"]);
     }
 }
