@@ -15,6 +15,8 @@ const OF_OUTAGES: [&str; 5] =
     ["Code::Unavailable", "Code::Timeout", "Code::OutcomeUnknown", "Code::DiskFull", "Code::Integrity"];
 /// The API looks a version up first, so a leader misses it only after a concurrent purge.
 const OF_RACES: &str = "Refusal::NoSuchVersion";
+/// A grant must change while a request runs, and the exact model makes one call at a time. `tests/operations/sharing.test.mjs` has it.
+const OF_RUNNING_REQUESTS: &str = "Reason::Changed";
 /// These need 4,096 gaps among one key's versions, a version whose copies are all lost, and races, which calm plans lack.
 const OUT_OF_REACH: [&str; 4] =
     ["Refusal::TooManyGaps", "Refusal::Lost", "Refusal::Outdated", "Refusal::Marker"];
@@ -73,7 +75,9 @@ fn every_caller_makes_every_call_and_meets_every_refusal() {
     // That one is a defect, and fails any run.
     codes.retain(|code| code != "Code::Internal" && !OF_OUTAGES.contains(&code.as_str()));
     assert_refused(&sum, codes);
-    assert_refused(&sum, variants_of("core/src/error.rs", "Reason"));
+    let mut reasons = variants_of("core/src/error.rs", "Reason");
+    reasons.remove(OF_RUNNING_REQUESTS);
+    assert_refused(&sum, reasons);
     let mut denials = variants_of("core/src/access/decide.rs", "Denial");
     denials.extend(variants_of("core/src/access/decide.rs", "ImageDenial"));
     denials.extend(variants_of("core/src/versions/change.rs", "Refusal"));
