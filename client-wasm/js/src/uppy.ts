@@ -5,6 +5,7 @@ import { BasePlugin, type Body, EventManager, type Meta, type PluginOpts, type U
 import type { StoreError } from "./errors.js";
 import type { BaseStore } from "./store.js";
 import type { ObjectInfo, Progress, PutOptions, Upload } from "./types.js";
+import { ANONYMOUS, changeOfUser } from "./user.js";
 
 /** Every event copies Uppy's state and renders its Dashboard, so a file reports its progress at most this often. */
 const PROGRESS_INTERVAL_MS = 100;
@@ -42,6 +43,8 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
   readonly #attempts = new Map<string, Attempt>();
   /** The messages of failed files, by file id. */
   readonly #failures = new Map<string, string>();
+  /** The user who began each file that is not stored yet, by file id. See `userOf`. */
+  readonly #owners = new Map<string, string>();
   readonly #events: EventManager<M, B>;
 
   constructor(uppy: Uppy<M, B>, options: HoldfastOptions<M, B>) {
@@ -67,6 +70,7 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
     this.#events.on("file-removed", ({ id }) => {
       this.#attempts.get(id)?.controller.abort();
       this.#failures.delete(id);
+      this.#owners.delete(id);
     });
   }
 
@@ -107,6 +111,7 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
       return;
     }
     if (result.status === "fulfilled") {
+      this.#owners.delete(id);
       uppy.emit("upload-success", uppy.getFile(id), result.value);
     } else {
       const error = result.reason instanceof Error ? result.reason : new Error(String(result.reason));
@@ -120,17 +125,21 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
     if (file.isRemote || !file.data) {
       throw new Error(file.isRemote ? "Holdfast cannot upload a file from a remote source" : "the file's content is gone: select it again");
     }
+    await this.#checkOwner(file.id, attempt, store);
     const name = await key(file);
     if (typeof name !== "string") {
       throw new TypeError(`the key function must return a string, not ${typeof name}`);
     }
     const given = await (typeof putOptions === "function" ? putOptions(file) : putOptions);
+    // The user may have changed while the application's functions ran.
+    await this.#checkOwner(file.id, attempt, store);
     const mustBeNew = !overwrite && given?.ifMatch === undefined;
     attempt.put = store.put(prefix + name, file.data, {
       // Uppy's type for unknown files would keep the store from guessing by the key.
       ...(file.type === "application/octet-stream" ? {} : { contentType: file.type }),
       ...(mustBeNew ? { ifNoneMatch: "*" } : {}),
-      ...given,
+      // An undefined option must not erase a default: without the condition, the put would overwrite.
+      ...Object.fromEntries(Object.entries(given ?? {}).filter(([, value]) => value !== undefined)),
       signal: attempt.controller.signal,
       onProgress: this.#reporter(file.id, attempt),
     });
@@ -151,6 +160,38 @@ export class Holdfast<M extends Meta = Meta, B extends Body = HoldfastBody> exte
     } catch (error) {
       this.uppy.log(`Holdfast stored ${object.key}, but uploadUrl failed: ${error}`, "error");
       return response;
+    }
+  }
+
+  /** Ties a file to the current user, and rejects if another began it. One user's file must not be sent with the next user's token. */
+  async #checkOwner(id: string, attempt: Attempt, store: BaseStore): Promise<void> {
+    const identity = store.identity?.();
+    if (identity?.tokens === undefined) {
+      return;
+    }
+    const { tokens, errorOf } = identity;
+    const owner = this.#owners.get(id) ?? ANONYMOUS;
+    const lastUser = tokens.latestUser;
+    let credential = await tokens.current().catch((error: unknown) => {
+      // As for a call of the store, the file belongs to the last user if the token function fails.
+      this.#setOwner(id, attempt, owner === ANONYMOUS ? lastUser : owner);
+      throw error;
+    });
+    if (credential.user === ANONYMOUS && owner !== ANONYMOUS) {
+      // A token function may return nothing for an expired token, until it is told to refresh.
+      credential = await tokens.refresh(credential);
+    }
+    const fault = changeOfUser(owner, credential.user);
+    if (fault !== undefined) {
+      throw errorOf(fault);
+    }
+    this.#setOwner(id, attempt, credential.user);
+  }
+
+  /** A removed file has no owner: the next user may add it again, under the same id. */
+  #setOwner(id: string, { controller }: Attempt, user: string): void {
+    if (!controller.signal.aborted) {
+      this.#owners.set(id, user);
     }
   }
 
