@@ -89,6 +89,25 @@ test("webhooks on a secured node", async (t) => {
     await page.getByText("Disabled:").waitFor({ state: "detached" });
   });
 
+  await tab.step("an edit does not undo a change that was made meanwhile", async () => {
+    for (const change of [{ url: `${receiver.url}?moved` }, { filters: [{ prefix: "new/" }] }]) {
+      const before = await stored();
+      await tab.click("Edit");
+      await admin.setHook({ ...before, ...change });
+      const changed = await stored();
+      await tab.field("Retry for").fill("2h");
+      await tab.click("Save webhook");
+      await tab.sees("changed elsewhere");
+      assert.deepEqual(await stored(), changed);
+      await tab.confirm("Cancel");
+    }
+    await tab.click("Edit");
+    await tab.field("URL").fill(receiver.url);
+    await tab.confirm("Save webhook");
+    const { url, filters } = await stored();
+    assert.deepEqual([url, filters.map(({ prefix }) => prefix)], [receiver.url, ["new/"]]);
+  });
+
   await tab.step("a rotated secret signs beside the previous one", async () => {
     await tab.click("Show secret");
     const previous = await tab.field("Signing secret").inputValue();

@@ -29,6 +29,10 @@ export function HookDialog({ hook, onClose }: { hook?: Hook; onClose(): void }) 
     const current = (await admin.listHooks({ signal })).find((each) => each.name === name);
     if (current && !hook) throw new Error("A webhook with this name already exists.");
     if (hook && !current) throw new Error("This webhook was deleted meanwhile.");
+    if (hook && current && fingerprint(current) !== fingerprint(hook)) {
+      await refresh();
+      throw new Error("This webhook was changed elsewhere, so nothing was saved. Close this dialog, and open it again.");
+    }
     const saved = await admin.setHook({ ...draft, name, bucket: draft.bucket.trim(), disabled: current?.disabled ?? false }, { signal });
     if (!hook || saved.warnings.length > 0) report.current = saved;
     await refresh();
@@ -52,6 +56,11 @@ export function HookDialog({ hook, onClose }: { hook?: Hook; onClose(): void }) 
       <HookFields draft={draft} isNew={!hook} onDraft={setDraft} />
     </ActionDialog>
   );
+}
+
+/** Covers the settings that saving replaces. The queue's counts change by themselves, and saving keeps `disabled`. */
+function fingerprint({ bucket, url, filters, format, retryFor }: Draft): string {
+  return JSON.stringify([bucket, url, filters, format, retryFor]);
 }
 
 function HookFields({ draft, isNew, onDraft }: { draft: Draft; isNew: boolean; onDraft(draft: Draft): void }) {
