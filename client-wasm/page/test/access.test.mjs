@@ -76,6 +76,30 @@ test("access on a secured node", async (t) => {
     await tab.click("Discard");
   });
 
+  await tab.step("no template lifts a rule's limits, or repeats a setting", async () => {
+    const editor = tab.field("Rules in TOML or JSON");
+    const saved = await editor.inputValue();
+    await tab.click("Grants");
+    const config = await editor.inputValue();
+    const ann = new Store({ endpoints: node.url, bucket: "templates", token: jwt("ann") });
+    await store.buckets.configure("templates", config);
+    const grant = await ann.grants.create("users/ann/", { to: { user: "bob" }, role: "editor" });
+    for (const writer of [ann, ann.withToken(jwt("bob")).through(grant)]) {
+      await writer.put("users/ann/small", "x");
+      await assert.rejects(writer.put("users/ann/big", new Uint8Array(2 << 20)), { code: "quota-exceeded" });
+    }
+    /** @param {string} name */
+    const isOffered = (name) => page.getByRole("button", { name, exact: true }).isEnabled();
+    await editor.fill('trash = "7d"\npublic-read = false\n\n[[allow]]\nprefix = ""\nverbs = ["create"]\nmax_size = "1Mi"');
+    for (const name of ["Trash", "Public read", "User folders"]) assert.equal(await isOffered(name), false, name);
+    await editor.fill('[[allow]]\nprefix = "inbox/"\nverbs = ["create"]\nquota = "1Mi"');
+    for (const name of ["Trash", "Bucket quota", "User folders"]) assert.equal(await isOffered(name), true, name);
+    await tab.click("Discard");
+    assert.equal(await editor.inputValue(), saved);
+    await ann.delete("users/ann/small");
+    await store.buckets.delete("templates");
+  });
+
   await tab.step("quotas show each user's usage", async () => {
     await tab.click("Quotas", "link");
     await page.getByRole("row", { name: /users\/bob\/.*950 KiB of 1 MiB/ }).waitFor();

@@ -12,21 +12,8 @@ import { Card } from "../ui/layout.js";
 import { Badge, ErrorNotice, Notice, type Tone } from "../ui/states.js";
 import { useUnloadWarning } from "../ui/use-unload-warning.js";
 import { BucketPage } from "./bucket-page.js";
+import { canAdd, TEMPLATES, withTemplate } from "./templates.js";
 import { TryRequest } from "./try-request.js";
-
-const TEMPLATES = {
-  "User folders":
-    '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "list", "create", "replace", "delete"]\nquota = "1Gi"',
-  "Team folders": '[[allow]]\nprefix = "teams/{teams}/"\nverbs = ["read", "list"]',
-  "Share links": '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "share"]',
-  Grants: '[[allow]]\nprefix = "users/{sub}/"\nverbs = ["read", "list", "create", "replace", "delete", "grant"]',
-  "Public read": "public_read = true",
-  "Object ACLs": "object_acls = true",
-  "Bucket quota": 'quota = "100Gi"',
-  "Image sizes": 'image_sizes = [200, 400, 800, "1200x630"]',
-  Trash: 'trash = "30d"',
-  Expiry: '[[expire]]\nprefix = "tmp/"\nafter = "7d"',
-};
 
 interface Draft {
   text: string;
@@ -96,7 +83,7 @@ function RuleEditor({ bucket: { name, config } }: { bucket: BucketInfo }) {
               <Button
                 key={label}
                 icon={Plus}
-                disabled={save.isPending || text.includes(template)}
+                disabled={save.isPending || !canAdd(text, template)}
                 onClick={() => edit(withTemplate(text, template))}
               >
                 {label}
@@ -161,10 +148,4 @@ function useDraft(bucket: string) {
     setDraft(next);
   };
   return [draft, keep] as const;
-}
-
-/** In TOML, bucket settings go above the first rule. */
-function withTemplate(text: string, template: string): string {
-  const parts = template.startsWith("[[") ? [text.trim(), template] : [template, text.trim()];
-  return `${parts.join("\n\n").trim()}\n`;
 }
