@@ -1,8 +1,7 @@
 /** Versions and conditions, from the forms that applications pass to the form that the core takes. */
 
-import { errorOf } from "./errors.js";
 import type { ConditionOptions } from "./types.js";
-import { text } from "./words.js";
+import { check, text } from "./words.js";
 
 /** Accepts a version or its ETag. A proxy that compresses weakens the ETag, but the version in it is still exact. */
 export function versionOf(value: unknown, option: string): string {
@@ -11,9 +10,7 @@ export function versionOf(value: unknown, option: string): string {
 
 /** Returns `absent`, `present`, a version, or the empty string for no condition. */
 export function conditionOf({ ifMatch, ifNoneMatch }: ConditionOptions): string {
-  if (ifMatch !== undefined && ifNoneMatch !== undefined) {
-    throw errorOf({ code: "invalid", message: "give ifMatch or ifNoneMatch, not both" });
-  }
+  check(ifMatch === undefined || ifNoneMatch === undefined, "give ifMatch or ifNoneMatch, not both");
   if (ifNoneMatch !== undefined || ifMatch === null) {
     return "absent";
   }
@@ -22,9 +19,7 @@ export function conditionOf({ ifMatch, ifNoneMatch }: ConditionOptions): string 
   }
   const version = versionOf(ifMatch, "ifMatch");
   // The core would take these for other conditions.
-  if (["", "absent", "present"].includes(version)) {
-    throw errorOf({ code: "invalid", message: "ifMatch must be a version, an ETag, * or null" });
-  }
+  check(!["", "absent", "present"].includes(version), "ifMatch must be a version, an ETag, * or null");
   return version === "*" ? "present" : version;
 }
 

@@ -8,6 +8,7 @@
 import { errorOf, type Fault, InternalError } from "./errors.js";
 import type * as generated from "./generated/core.js";
 import type { PartSource } from "./parts/loader.js";
+import { check } from "./words.js";
 
 export type Core = generated.Core;
 export type Method = generated.Method;
@@ -36,9 +37,7 @@ export function hasWebAssembly(): boolean {
 
 /** Throws `invalid` in a runtime that can never load the core. */
 export function requireWebAssembly(): void {
-  if (!hasWebAssembly()) {
-    throw errorOf({ code: "invalid", message: "this runtime has no WebAssembly: use tus or plain HTTP (docs/native-apps.md)" });
-  }
+  check(hasWebAssembly(), "this runtime has no WebAssembly: use tus or plain HTTP (docs/native-apps.md)");
 }
 
 /** Loads the core and the part with its bindings, once. A failure is not remembered. */

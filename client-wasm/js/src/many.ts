@@ -10,6 +10,7 @@ import { throughOutage } from "./patience.js";
 import { PIECE_BYTES, type Pieces, piecesOf } from "./pieces.js";
 import type { Writer } from "./put.js";
 import type { ManyResult, ObjectInfo, ObjectResponse, PutItem } from "./types.js";
+import { check } from "./words.js";
 
 /** Streams open at once. A stream is read before it can queue, which takes up to 2 MiB. */
 const STREAMS_MAX = 16;
@@ -74,9 +75,7 @@ export async function getMany(client: Client, reader: Reader, keys: readonly str
 /** Results in the order of the keys. */
 export function deleteMany(keys: readonly string[], remove: (key: string) => Promise<boolean>, limits: Limits): Promise<ManyResult<boolean>[]> {
   throwIfEnded(limits);
-  if (!Array.isArray(keys)) {
-    throw errorOf({ code: "invalid", message: "the keys must be an array" });
-  }
+  check(Array.isArray(keys), "the keys must be an array");
   return Promise.all(keys.map((key) => settled(remove(key), limits)));
 }
 
