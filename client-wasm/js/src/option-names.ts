@@ -33,7 +33,6 @@ const KNOWN = {
   setMetadata: [...ATTRIBUTES, "ifMatch", ...CALL],
   find: ["sort", "limit", "name", ...CALL],
   deletePrefix: ["all", "dryRun", "keepGrants", "onProgress", ...CALL],
-  deleteMany: CALL,
   cluster: ["places", ...CALL],
   url: URL_OPTIONS,
   srcset: URL_OPTIONS,
@@ -46,7 +45,6 @@ const KNOWN = {
   "shares.createFolder": ["list", "expiresIn", ...IMAGE, ...CALL],
   "grants.create": ["to", "role", "expiresIn", "issuer", ...CALL],
   "grants.invite": ["role", "expiresIn", "issuer", ...CALL],
-  "grants.setRole": CALL,
   "versions.list": ["pageSize", ...CALL],
   "versions.listAll": LIST,
   "versions.get": GET,
@@ -54,24 +52,16 @@ const KNOWN = {
   "versions.setLock": ["versionId", "retention", "legalHold", ...PURGE],
   "versions.rewind": ["dryRun", "onChange", "onProgress", ...CALL],
   "trash.list": LIST,
-  "trash.undelete": CALL,
   "trash.empty": ["all", "dryRun", "onProgress", ...PURGE],
   purge: PURGE,
-  shares: CALL,
-  grants: CALL,
-  whoami: CALL,
-  buckets: CALL,
-  "buckets.create": CALL,
-  "buckets.configure": CALL,
-  "buckets.delete": CALL,
-  accept: CALL,
-  revoke: CALL,
-  head: CALL,
-  usage: CALL,
-  outcome: CALL,
-  putMany: CALL,
-  getMany: CALL,
 };
+
+/** The calls whose only options are those of {@link CALL}. */
+type PlainCall =
+  | "deleteMany" | "grants.setRole" | "trash.undelete" | "shares" | "grants" | "whoami" | "buckets" | "buckets.create"
+  | "buckets.configure" | "buckets.delete" | "accept" | "revoke" | "head" | "usage" | "outcome" | "putMany" | "getMany";
+
+type CallName = keyof typeof KNOWN | PlainCall;
 
 /** Names that other storage clients use for an option, in lower case. */
 const ALIASES: Readonly<Record<string, readonly string[]>> = {
@@ -82,7 +72,7 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   expiresIn: ["expires", "expiry", "ttl"],
   verbs: ["method", "action"],
   fromVersion: ["etag", "version", "versionid"],
-  ifMatch: ["etag", "version", "versionid"],
+  ifMatch: ["etag", "version", "versionid", "onlyif"],
   version: ["etag", "versionid", "v"],
   contentType: ["type", "mime", "mimetype"],
   metadata: ["meta", "custommetadata"],
@@ -98,19 +88,19 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   keepGrants: ["keepsharing", "keeplinks", "keepshares"],
 };
 
-/** The names in {@link KNOWN} of the calls that give access. */
+/** The names of the calls that give access. */
 const GIVES_ACCESS = /^(sign|shares\.|grants\.)/;
 
 const warned = new Set<string>();
 
 /** Warns once per call name and option. Throws if `options` is null or undefined. */
-export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
+export function warnOfUnknown(call: CallName, options: object): void {
   if (options === null || options === undefined) {
     throw wrongType(`the options of ${call}`, "a plain object", options);
   }
-  const known: readonly string[] = KNOWN[call];
-  const refusal = GIVES_ACCESS.test(call) ? refusalOfRestriction(call, options, known, call === "grants.setRole" ? { canWrite: true } : {}) : undefined;
-  if (refusal !== undefined) {
+  const known = optionsOf(call);
+  const refusal = GIVES_ACCESS.test(call) && refusalOfRestriction(call, options, known, call === "grants.setRole" ? { canWrite: true } : {});
+  if (refusal) {
     throw errorOf({ code: "invalid", message: `${refusal} ${listed(known)}` });
   }
   for (const name of Object.keys(options)) {
@@ -128,14 +118,18 @@ export function warnOfUnknown(call: keyof typeof KNOWN, options: object): void {
 }
 
 /** Warns like {@link warnOfUnknown}, and reads the options now: the caller may change them while the call's part is loaded. */
-export function captured<Options extends object>(call: keyof typeof KNOWN, options: Options): Options {
+export function captured<Options extends object>(call: CallName, options: Options): Options {
   warnOfUnknown(call, options);
-  return Object.fromEntries(KNOWN[call].map((name) => [name, copied(options[name as keyof Options])])) as Options;
+  return Object.fromEntries(optionsOf(call).map((name) => [name, copied(options[name as keyof Options])])) as Options;
 }
 
 /** A copy of an array; any other value as it is. */
 export function copied<T>(value: T): T {
   return Array.isArray(value) ? [...value] as T : value;
+}
+
+function optionsOf(call: CallName): readonly string[] {
+  return KNOWN[call as keyof typeof KNOWN] ?? CALL;
 }
 
 /** Names the known option or the call that `name` stands for, or else returns `fallback`. */
@@ -147,7 +141,7 @@ function advice(name: string, known: readonly string[], fallback: string): strin
   if (word === "versionid" && known === KNOWN.delete) {
     return "Use versions.purge(key, versionId) to remove one version, or ifMatch.";
   }
-  if (OVERWRITE.test(word) && known.includes("ifNoneMatch")) {
+  if ((OVERWRITE.test(word) || word === "onlyifnew") && known.includes("ifNoneMatch")) {
     return 'Use ifNoneMatch: "*" to keep an existing object.';
   }
   const meant = known.filter((option) => [option, ...ALIASES[option] ?? []].map(normalised).includes(word));
@@ -158,6 +152,9 @@ function advice(name: string, known: readonly string[], fallback: string): strin
 function wayForward(call: string, name: string): string {
   if (/^(delimiter|recursive)/i.test(name)) {
     return "It includes subfolders: list with a delimiter, and change each key.";
+  }
+  if (/bucket/i.test(name)) {
+    return "Use a Store of that bucket.";
   }
   if (call.endsWith("Many") && !/^(dry|keep)/i.test(name)) {
     return "Use ifMatch or ifNoneMatch on each putMany item or delete.";

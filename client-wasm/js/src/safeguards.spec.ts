@@ -50,7 +50,9 @@ test("a safeguard that a call lacks is refused before any request", async (conte
     (options) => versions.rewind("a/", new Date(), options),
   ];
   await refuses([...writes, ...batches, ...others], [{ dryRun: true }, { dry_run: 1 }], /has no option "dry.*Check first/);
-  await refuses(overwrites, [{ overwrite: false }, { upsert: false }, { allowOverwrite: false }], /Use ifNoneMatch: "\*"/);
+  await refuses([...writes, ...batches, ...others, ...prefixes], [{ bucket: "other" }, { destinationBucket: "other" }, { Bucket: "other" }], /a Store of that bucket|"toBucket"/);
+  await refuses([...writes, ...batches], [{ onlyIfNew: true }, { onlyIf: { etagMatches: "1" } }], /has no option "onlyIf/);
+  await refuses(overwrites, [{ overwrite: false }, { upsert: false }, { allowOverwrite: false }, { onlyIfNew: true }], /Use ifNoneMatch: "\*"/);
   await refuses(writes, [{ version: "1" }, { etag: "1" }, { versionId: "1" }, { version: "1", ifMatch: "2" }], /has no option.*ifMatch/);
   await refuses(batches, [{ ifMatch: "1" }, { version: "1" }], /on each putMany item or delete/);
   await refuses(batches.slice(0, 1), [{ ifNoneMatch: "*" }, { ifMatch: null }, { upsert: false }], /on each putMany item/);
@@ -71,7 +73,7 @@ test("an option that asks for no protection, or for one that the call gives, onl
   const { version } = await store.put("k", "new");
   await store.put("k", "newer", { version, ifMatch: version } as never);
   await store.head("k", { dryRun: true, version } as never);
-  assert.equal(await store.delete("k", { dryRun: false, overwrite: false } as never), true);
+  assert.equal(await store.delete("k", { dryRun: false, overwrite: false, onlyIfNew: false, bucket: undefined } as never), true);
 });
 
 test("an ObjectInfo still serves as the options of a put", async (context) => {

@@ -33,7 +33,8 @@ export function isSafeguard(call: string, name: string, options: Readonly<Record
     const isChecked = known.includes("ifMatch") && options.ifMatch === value;
     return WRITES.test(call) && !isOfInfo && !isChecked;
   }
-  if (word === "dryrun") {
+  // Ignoring a bucket would change the object of the same key in the Store's own bucket.
+  if (/^(dryrun$|onlyif)|bucket/.test(word)) {
     return WRITES.test(call) || SHARES_OR_CREATES.test(call);
   }
   if (word === "delimiter") {
