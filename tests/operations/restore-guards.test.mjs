@@ -76,6 +76,17 @@ test("restores", async (t) => {
     assert.equal(await read(source, "opened/payroll", { token: null }), "payroll");
   });
 
+  await t.test("files stay out of a folder that was shared after the backup", async () => {
+    for (const key of ["old/kept", "reused/secret"]) await source.put(`linked/${key}`, key);
+    await source.cli.run("share", "folder", "linked/old/");
+    await backUp("linked");
+    for (const key of ["old/kept", "reused/secret"]) await source.cli.run("rm", `linked/${key}`);
+    await source.put("linked/reused/flyer", "flyer");
+    await source.cli.run("share", "folder", "linked/reused/");
+    assertFails(await source.cli.attempt("restore", "linked"), /1 objects of bucket linked are left out.*later link/);
+    assert.deepEqual([await read(source, "linked/old/kept"), await read(source, "linked/reused/secret")], ["old/kept", 404]);
+  });
+
   await t.test("a deleted file with a public ACL is not restored without its marker", async () => {
     await configure(source, "acls", "versioning = true\nobject_acls = true");
     const { id, token } = await source.json("key", "create", "s3", "--role=admin");

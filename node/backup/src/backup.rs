@@ -58,10 +58,11 @@ pub async fn backup(
     if buckets.is_empty() && !bucket.is_empty() {
         return Err(Error::Usage(format!("the cluster has no bucket {bucket}")));
     }
-    for name in
-        buckets.iter().filter(|name| survey.mirrors.get(*name).is_some_and(|source| !source.is_empty()))
-    {
-        observer.on_warning(&format!("bucket {name} is a mirror's standby: only a backup of the primary has its settings, keys and hooks"));
+    let is_standby = |name: &str| survey.mirrors.get(name).is_some_and(|source| !source.is_empty());
+    for name in buckets.iter().filter(|name| is_standby(name)) {
+        observer.on_warning(&format!(
+            "bucket {name} is a mirror's standby: only a backup of the primary has its access settings, keys and hooks"
+        ));
     }
     let (mut draft, mut earlier) = (Draft::begin(folder, scope)?, earlier(folder, scope, observer)?);
     draft.summary.lineage = lineage(client, folder, &settings, observer).await?;
@@ -100,6 +101,7 @@ pub async fn backup(
     if draft.summary.objects == 0 {
         observer.on_warning("the generation holds no objects");
     }
+    let settings = without_dormant(settings, is_standby, parse);
     let settings = without_withdrawn(settings, &client.export_settings(bucket).await?, parse, observer);
     let generation = draft.commit(&settings)?;
     // What is left there is of objects that were replaced, and the next run empties it as well.
@@ -117,6 +119,17 @@ pub async fn backup(
         transferred: fetcher.transferred.get(),
         transferred_bytes: meter.moved_bytes(),
     })
+}
+
+/// The settings without the access that standbys would give. Only a promotion checks whether that fits their objects.
+fn without_dormant(json: String, is_standby: impl Fn(&str) -> bool, parse: ParseConfig) -> String {
+    let mut settings = serde_json::from_str::<Value>(&json).unwrap_or_default();
+    let mut has_changed = false;
+    let buckets = settings.get_mut("buckets").and_then(Value::as_object_mut);
+    for (name, bucket) in buckets.into_iter().flatten().filter(|(name, _)| is_standby(name)) {
+        has_changed |= Strictest { name, bucket, parse }.take_from(None).is_some();
+    }
+    if has_changed { format!("{settings:#}\n") } else { json }
 }
 
 /// The settings from `before` the objects were read, without the access that their buckets have lost by the time `after` it. An

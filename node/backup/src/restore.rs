@@ -39,7 +39,7 @@ pub struct RestoreOptions {
     pub overwrite: bool,
     /// Also with settings that widen access or delete sooner.
     pub loosen_settings: bool,
-    /// Also the objects that were private, and that the bucket's present settings let anybody read.
+    /// Also the objects that were private, and that later public access, links or grants expose.
     pub publish: bool,
     /// Also its grants, including those that were revoked since.
     pub grants: bool,
@@ -94,7 +94,9 @@ pub async fn restore(
         if kind.count_in(summary) > 0 {
             sharing.push((kind, is_wanted.then(|| archive.sharing(kind)).transpose()?));
         } else if is_wanted && kind == SharingKind::Links {
-            observer.on_warning("the generation holds no links: backups include them from feature level 5");
+            observer.on_warning(
+                "the generation holds no links: the cluster had none, or was below feature level 5",
+            );
         }
     }
     client.use_attributes();
@@ -298,8 +300,8 @@ impl Restorer<'_> {
         }
         for (bucket, count) in &done.withheld {
             self.meter.observer.on_failure(&format!(
-                "{count} objects of bucket {bucket} are left out: they were private in this generation, and anybody could read \
-                 them now. Make the bucket private, or add --publish"
+                "{count} objects of bucket {bucket} are left out: they were private in this generation, and the bucket's settings, or \
+                 a later link or grant, would expose them now. Repeat the restore once that access is withdrawn, or add --publish"
             ));
         }
         Ok(done)

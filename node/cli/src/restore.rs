@@ -30,7 +30,7 @@ pub struct Restore {
     /// With --overwrite, also restore bucket settings that widen access or delete sooner
     #[arg(long, requires = "overwrite")]
     loosen_settings: bool,
-    /// Also restore objects that were private, and that their bucket's present settings let anybody read
+    /// Also restore objects that were private, and that later public access, share links or grants expose
     #[arg(long)]
     publish: bool,
     /// Also restore grants, including any that were revoked since the backup
