@@ -58,6 +58,11 @@ pub(super) trait Kind: Clone + Serialize {
     /// Errors if it cannot be stored in place of `old`.
     fn check(&self, name: &str, old: Option<&Self>, around: &Surroundings<'_>) -> Result<(), String>;
 
+    /// The cluster's entry of another name that clients would take for this one, followed by those that need it.
+    fn namesakes(&self, _document: &Document) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Keeps what cannot be taken back of `old`.
     fn inherit(&mut self, _old: &Self) -> Result<(), Error> {
         Ok(())
@@ -306,6 +311,14 @@ impl Kind for StoredKey {
             return Ok(());
         };
         Err(why.to_owned())
+    }
+
+    fn namesakes(&self, document: &Document) -> Vec<String> {
+        let Some((own, _)) = self.s3.as_ref().and_then(|s3| document.key_named(&s3.id)) else {
+            return Vec::new();
+        };
+        let accounts = document.keys.iter().filter(|(_, key)| key.parent() == Some(own.as_str()));
+        [own].into_iter().chain(accounts.map(|(id, _)| id)).cloned().collect()
     }
 
     fn disabled(&mut self) -> Option<&mut bool> {

@@ -10,6 +10,9 @@ use super::{Export, REMOVED_MAX, Target, remember_removal};
 use crate::document::Document;
 use crate::group::StoredGroup;
 
+/// Among the voided names of a base that lacks the entries of some access keys, for lack of space.
+pub(super) const PLAIN_KEYS: &str = "keys";
+
 /// What a command asks of the merge.
 pub(super) struct Terms<'a> {
     /// Whether it merges the entries of a bucket or, for `None`, those of the whole cluster.
@@ -135,6 +138,14 @@ impl Merger<'_> {
         match self.export.removed.contains_key(id) {
             true if !K::REUSES_NAMES && self.export.shares_key(self.target.data_key) => Side::Revoked,
             true => Side::Removed,
+            // Neither the base nor the remembered removals can tell that it was revoked there.
+            false
+                if !K::REUSES_NAMES
+                    && self.base.voided.contains(PLAIN_KEYS)
+                    && self.export.removed.len() >= REMOVED_MAX =>
+            {
+                Side::Removed
+            }
             false => Side::Unknown,
         }
     }
@@ -154,6 +165,11 @@ impl Merger<'_> {
                 self.base.on_crossed(entry.id.clone(), entry.there_side, None);
                 Some(Item { changes: Vec::new(), ..entry.item() })
             }
+            (Winner::There, Some(there))
+                if entry.here.is_none() && !there.namesakes(self.document).is_empty() =>
+            {
+                Some(self.settle_namesakes(entry, there))
+            }
             (Winner::There, Some(there)) => match self.take(entry, there.clone()) {
                 Ok(item) => (!entry.waits).then_some(item),
                 Err(why) => Some(self.leave_out(entry, why)),
@@ -166,6 +182,27 @@ impl Merger<'_> {
                 Some(Item { conflict: true, restored, skipped: self.why_kept(entry), ..entry.item() })
             }
         }
+    }
+
+    /// Both sites have made an account of one name. The cluster's own would stay in force whatever the sender withdraws.
+    fn settle_namesakes<K: Kind>(&mut self, entry: &Entry<K>, there: &K) -> Item {
+        let skipped = "another key of the cluster has its access key id".to_owned();
+        match if self.terms.discards_own { Winner::There } else { (self.terms.prefers)(K::NAME, &entry.name) }
+        {
+            Winner::There => {}
+            Winner::Here => return Item { skipped, ..self.keep(entry) },
+            _ => return Item { conflict: true, skipped, ..entry.item() },
+        }
+        let mut removals = Vec::new();
+        for name in there.namesakes(self.document) {
+            let own = K::table(self.document).remove(&name);
+            removals.extend(own.map(|own| format!("removed the cluster's {}", own.label(&name))));
+            remember_removal(self.document, format!("{} {name}", K::NAME), self.target.now_unix_ms);
+        }
+        let mut item =
+            self.take(entry, there.clone()).unwrap_or_else(|skipped| Item { skipped, ..entry.item() });
+        item.changes.extend(removals);
+        Item { restored: true, ..item }
     }
 
     fn record_absence<K: Kind>(&mut self, entry: &Entry<K>) {
