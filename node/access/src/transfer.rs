@@ -139,6 +139,9 @@ impl<'a> Transfer<'a> {
         let imported = Mutex::new(import(&mut planned)?);
         planned.check_domains(&before.domains(), target.is_node_name)?;
         self.authorizer.settings.check_level(&planned)?;
+        if request.dry_run {
+            planned.check_fits(&before)?;
+        }
         let sets_roles = request.mirror.as_ref().is_some_and(|change| !change.buckets.is_empty());
         if !request.dry_run && (sets_roles || serde_json::json!(planned) != serde_json::json!(before)) {
             let (action, name) = audit_entry(request);

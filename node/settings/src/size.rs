@@ -9,6 +9,8 @@ use crate::document::Document;
 const RESERVED_BYTES: usize = 16 << 10;
 /// A change that adds no entry and at most this much may use the reserve.
 const SMALL_CHANGE_BYTES: usize = 512;
+/// What a write adds: the id of its request, and the nonce and tag of the encryption.
+const WRITE_BYTES_MAX: usize = 256;
 /// Once its data key is no longer the first, an access key stores that key's id of 16 digits.
 const DATA_KEY_FIELD_BYTES: usize = r#","data_key":"""#.len() + 16;
 
@@ -16,6 +18,16 @@ impl Document {
     /// Its size after the next rotation of the data key, if it has `stored_bytes` now.
     pub fn bytes_after_rotation(&self, stored_bytes: usize) -> usize {
         stored_bytes + DATA_KEY_FIELD_BYTES * self.keys.values().filter(|key| key.data_key.is_none()).count()
+    }
+
+    /// Whether it has room for so many more bytes, beside the reserve.
+    pub(crate) fn has_room_for(&self, bytes: usize) -> bool {
+        self.bytes_after_rotation(self.stored_bytes() + bytes) <= BODY_BYTES_MAX - RESERVED_BYTES
+    }
+
+    /// Errors if a write of it in place of `before` would, for a preview.
+    pub fn check_fits(&self, before: &Self) -> Result<(), Error> {
+        self.check_size(self.stored_bytes(), before)
     }
 
     /// Errors unless it may be stored in place of `before`.
@@ -35,8 +47,12 @@ impl Document {
     }
 
     fn adds_to(&self, before: &Self) -> bool {
-        let bytes = |document: &Self| serde_json::to_vec(document).expect("it is text and numbers").len();
-        self.entries() > before.entries() || bytes(self) > bytes(before) + SMALL_CHANGE_BYTES
+        self.entries() > before.entries() || self.stored_bytes() > before.stored_bytes() + SMALL_CHANGE_BYTES
+    }
+
+    /// An upper bound.
+    fn stored_bytes(&self) -> usize {
+        serde_json::to_vec(self).expect("it is text and numbers").len() + WRITE_BYTES_MAX
     }
 
     fn entries(&self) -> usize {

@@ -15,11 +15,12 @@ use node_backend::request::{check_not_reserved, invalid};
 use node_env::Ambient;
 
 use super::kinds::Kind as _;
-use super::merger::{Merger, Terms, side_of};
+use super::merger::{Merger, PLAIN_KEYS, Terms, side_of};
 use super::{Export, Target};
 use crate::bucket_config::parse_bucket_config;
 use crate::data_key::DataKey;
 use crate::document::{Document, StoredBucket};
+use crate::key::StoredKey;
 
 const SOURCE_BYTES_MAX: usize = 512;
 const VERSION_BYTES_MAX: usize = 512;
@@ -196,6 +197,7 @@ impl Mirroring<'_> {
     /// A higher mark alone is no reason to write. Two sites that mirror each other would never come to rest.
     fn store(&self, mut base: Base, document: &mut Document) {
         let name = base_name(&self.own_id, &self.change.source);
+        make_fit(&mut base, &name, document);
         let is_due = self.change.promote || base.mark == 0 || document.bases.get(&name) != Some(&base);
         if self.is_at_level_5 && is_due {
             base.mark = base.mark.max(self.change.mark.unwrap_or(0));
@@ -227,6 +229,22 @@ impl Document {
 fn gives_access(bucket: &StoredBucket) -> bool {
     let policy = parse_bucket_config(&bucket.config).unwrap_or_default();
     loosens(&BucketPolicy { undo: policy.undo.clone(), ..BucketPolicy::default() }, &policy)
+}
+
+/// A base takes half as much space as its access keys, and must not keep a source that is within its limits from being promoted.
+/// Plain keys never change, so without their entries only a revocation that is no longer remembered becomes a conflict.
+fn make_fit(base: &mut Base, name: &str, document: &mut Document) {
+    let stored = document.bases.remove_entry(name);
+    let fits =
+        document.has_room_for(serde_json::to_vec(base).expect("it is text and numbers").len() + name.len());
+    document.bases.extend(stored);
+    if fits {
+        return;
+    }
+    for (id, _) in document.keys.iter().filter(|(_, key)| key.iam.is_none() && key.s3.is_none()) {
+        base.entries.remove(&format!("{} {id}", StoredKey::NAME));
+    }
+    base.voided.insert(PLAIN_KEYS.to_owned());
 }
 
 /// Restored data folders get a new cluster id, and so lose their outdated bases.
