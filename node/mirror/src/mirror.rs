@@ -30,6 +30,8 @@ pub struct Mirror {
     buckets: Mutex<Vec<Arc<Bucket>>>,
     /// The buckets that are taken at the target, and since when.
     left_out: Mutex<Vec<(Pair, u64)>>,
+    /// Since when a follower has been unable to add the source's new buckets.
+    refused_since_ms: Mutex<Option<u64>>,
     /// The buckets of an S3 target that this follower has seen as standbys.
     s3_standbys: Mutex<BTreeSet<String>>,
     /// Why a follower waits.
@@ -64,6 +66,7 @@ impl Mirror {
             run,
             buckets: Mutex::default(),
             left_out: Mutex::default(),
+            refused_since_ms: Mutex::default(),
             s3_standbys: Mutex::default(),
             halt: Mutex::default(),
             backlog_ms: Mutex::default(),
@@ -71,7 +74,7 @@ impl Mirror {
         async move { mirror.start().await.map(|()| mirror) }.boxed()
     }
 
-    /// By the target's bucket. A follower that waits to learn its buckets has one without a name, for its lag.
+    /// By the target's bucket. A follower that waits to learn its buckets, or cannot add new ones, has one without a name, for its lag.
     pub fn counts(&self) -> Vec<(String, Counts)> {
         let now_ms = self.run.now_ms();
         let unheard_ms = self.unheard_since(self.settings.fresh_ms());
@@ -89,6 +92,8 @@ impl Mirror {
         if counts.is_empty() && self.halt.lock().is_some() {
             let lag = Duration::from_millis(now_ms + self.backlog_ms.lock().unwrap_or(0));
             counts.push((String::new(), Counts { lag, ..Counts::default() }));
+        } else if let Some(since_ms) = *self.refused_since_ms.lock() {
+            counts.push((String::new(), lagging(since_ms.min(now_ms))));
         }
         counts
     }
@@ -296,7 +301,17 @@ impl Mirror {
     async fn add_buckets(&self) -> Result<()> {
         let mut known = self.pairs();
         known.extend(self.left_out.lock().iter().map(|(pair, _)| pair.clone()));
-        self.adopt(known).await.map(|(buckets, left_out)| self.add(buckets, left_out))
+        let began_ms = self.run.now_ms();
+        let added = self.adopt(known).await.map(|(buckets, left_out)| self.add(buckets, left_out));
+        match &added {
+            Ok(()) => *self.refused_since_ms.lock() = None,
+            Err(error) if error.kind == Kind::Invalid => {
+                self.refused_since_ms.lock().get_or_insert(began_ms);
+            }
+            // The lag of every bucket shows an outage.
+            Err(_) => {}
+        }
+        added
     }
 
     /// Adopts the wanted buckets that are not `known`.

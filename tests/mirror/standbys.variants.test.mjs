@@ -1,0 +1,59 @@
+// What a standby does with accounts of the same name, in a backup, and at the limits of the settings.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Admin } from "../../client-wasm/js/dist/admin.js";
+import { Scope } from "../harness/scope.mjs";
+import { forEachNumber, Server } from "../harness/server.mjs";
+import { addUser, mcAdmin, reads } from "./accounts.mjs";
+import { anonymousStatus, Mirror, setBucket, startSites } from "./sites.mjs";
+
+const FILE = "docs/file";
+
+async function start(t) {
+  const scope = Scope.of(t);
+  const [a, b] = await startSites(scope);
+  await a.put(FILE, "x");
+  return { scope, a, b, mirror: new Mirror(scope, a, b) };
+}
+
+test("a user whom both sites have made is a conflict, so that the source's withdrawal is not lost", async (t) => {
+  const { a, b, mirror } = await start(t);
+  for (const site of [a, b]) await addUser(site, "app");
+  await mcAdmin(a, "user disable s app");
+  assert.match(await mirror.exits(4), /conflict: access key .*app/);
+  assert.match(await mirror.exits(0, "--prefer=source"), /removed the cluster's access key/);
+  await mirror.exits(0, "--promote");
+  assert.equal(await reads(b, FILE, "app"), false);
+});
+
+test("a standby's backup has none of its dormant access", async (t) => {
+  const { scope, a, b, mirror } = await start(t);
+  await setBucket(a, "docs", "public_read = true\nversioning = true");
+  await mirror.pass();
+  await b.cli.run("backup", "backup");
+  const restored = await Server.start(scope, "restored", { secrets: b.secrets });
+  await restored.cli.run("restore", "backup");
+  assert.equal(await anonymousStatus(restored, FILE), 401);
+  assert.equal((await restored.cli.run("bucket", "show", "docs")).trim(), "versioning = true");
+});
+
+test("a source whose access keys nearly fill its settings is promoted", async (t) => {
+  const { a, b, mirror } = await start(t);
+  const admin = new Admin({ endpoints: a.url, token: a.secrets.adminKey });
+  const tokens = [];
+  const create = async (number) => tokens.push((await admin.createKey({ name: `customer-${number}`, scopes: [{ bucket: "docs", verbs: ["read"] }] })).token);
+  while ((await a.metric("settings_bytes")) < 0.85 * 2 ** 20) await forEachNumber(200, create, 200);
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  assert.equal((await b.object("GET", FILE, { token: tokens[0] })).status, 200);
+});
+
+test("a follower that cannot add a bucket shows a lag", async (t) => {
+  const { a, mirror } = await start(t);
+  const follower = await mirror.follow();
+  await follower.until("it has caught up", async () => (await follower.metric("lag_seconds", "docs")) === 0);
+  await forEachNumber(200, (number) => a.put(`bucket-${number}/k`, "x"));
+  await follower.until("it shows the buckets that it lacks", async () => (await follower.metric("lag_seconds", "")) > 0);
+});
