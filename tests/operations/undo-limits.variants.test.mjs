@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, forEachNumber, Server } from "../harness/server.mjs";
@@ -30,6 +31,22 @@ test("past a limit", async (t) => {
     await configure("hot", "versioning = true\n[[expire]]\nkeep_versions = 3");
     await cli.run("expire", "hot");
     assert.equal((await server.json("versions", "list", "hot/k")).length, 4);
+  });
+
+  await t.test("expire aborts more uploads than one listing has", async () => {
+    await configure("due", "");
+    await forEachNumber(1100, (number) => answers(wire.send("POST", `/due/${number}?uploads`), "200"));
+    await sleep(1100);
+    await configure("due", '[[expire]]\nuploads_after = "1s"');
+    await cli.run("expire", "due");
+    assert.deepEqual(await server.json("upload", "list", "due"), []);
+  });
+
+  await t.test("expire fails if it cannot see every upload", async () => {
+    await configure("crowded", '[[expire]]\nuploads_after = "7d"');
+    await forEachNumber(1001, (number) => answers(wire.send("POST", `/crowded/${number}?uploads`), "200"));
+    assertFails(await cli.attempt("expire", "crowded"), /over 1000 unfinished uploads under crowded\//, 2);
+    await cli.run("expire", "crowded/1");
   });
 
   await t.test("an abort that has not seen every upload fails", async () => {

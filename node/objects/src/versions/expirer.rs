@@ -88,6 +88,14 @@ struct Step {
     is_outdated: bool,
 }
 
+/// The unfinished uploads that were due.
+#[derive(Default)]
+struct DueUploads {
+    found: Vec<Expired>,
+    /// A prefix with more uploads than a listing shows.
+    crowded_prefix: Option<String>,
+}
+
 /// The outcome of all steps on a key.
 struct Found {
     /// How many objects, versions and markers were due.
@@ -208,7 +216,13 @@ impl Expirer {
             }
         }
         if next.is_none() {
-            entries.extend(pass.uploads(&name, &prefix).await?);
+            let DueUploads { found, crowded_prefix } = pass.uploads(&name, &prefix).await?;
+            if let Some(crowded) = crowded_prefix {
+                return Err(invalid(format!(
+                    "there are over 1000 unfinished uploads under {bucket}/{crowded}, and only the largest were judged: give a longer prefix"
+                )));
+            }
+            entries.extend(found);
         }
         Ok(v1::ExpireResponse {
             entries,
@@ -253,6 +267,7 @@ impl Expirer {
             expired += Pass { policy: &settings.policy(name).undo, mode: Mode::Delete(&settings), ..suggest }
                 .uploads(bucket, "")
                 .await?
+                .found
                 .len();
         }
         if expired > 0 {
@@ -405,35 +420,66 @@ impl Pass<'_> {
         Ok(step)
     }
 
-    async fn uploads(&self, bucket: &BucketName, scope: &str) -> Result<Vec<Expired>, Error> {
-        let (uploads, mut expired) = (UnfinishedUploads::new(self.backend.clone()), Vec::new());
+    async fn uploads(&self, bucket: &BucketName, scope: &str) -> Result<DueUploads, Error> {
+        let mut due = DueUploads::default();
+        let rules = self.policy.rules().filter(|rule| rule.uploads_after_ms.is_some());
+        let narrowed = rules.filter_map(|rule| match &*rule.prefix {
+            prefix if prefix.starts_with(scope) => Some(prefix),
+            prefix => scope.starts_with(prefix).then_some(scope),
+        });
+        let mut covered: Option<&str> = None;
+        // A listing has only the largest uploads. So a wider prefix stands for those within it only if its listing was whole.
+        for prefix in BTreeSet::from_iter(narrowed) {
+            if covered.is_some_and(|wider| prefix.starts_with(wider)) {
+                continue;
+            }
+            match self.uploads_under(bucket, prefix, &mut due.found).await? {
+                true => covered = Some(prefix),
+                false => due.crowded_prefix = Some(prefix.to_owned()),
+            }
+        }
+        Ok(due)
+    }
+
+    /// Adds the due uploads under a prefix to `found`. Answers whether it has seen every upload there.
+    async fn uploads_under(
+        &self,
+        bucket: &BucketName,
+        prefix: &str,
+        found: &mut Vec<Expired>,
+    ) -> Result<bool, Error> {
+        let uploads = &UnfinishedUploads::new(self.backend.clone());
         let clock = self.clock(&of_bucket(bucket));
         let now_unix_ms = self.backend.clock(&of_bucket(bucket)).stamp_unix_ms;
-        for prefix in outermost(
-            self.policy.rules().filter(|rule| rule.uploads_after_ms.is_some()).map(|rule| &*rule.prefix),
-        ) {
+        let mut seen = BTreeSet::from_iter(found.iter().map(|it| (it.key.clone(), it.id.clone())));
+        loop {
             let request = v1::ListUploadsRequest { bucket: bucket.to_string(), prefix: prefix.to_owned() };
-            let mut due = uploads.list(request, soon()).await?.uploads;
-            due.retain(|upload| {
-                let due = self
-                    .policy
-                    .upload_due(&upload.key, UnfinishedUploads::began_unix_ms(upload, now_unix_ms));
-                let due = due.filter(|due| due.has_come(clock) && upload.key.starts_with(scope));
-                let (key, id, kind) = (upload.key.clone(), upload.id.clone(), "upload".to_owned());
-                expired.extend(due.map(|due| Expired {
-                    key,
-                    kind,
-                    id,
+            let listed = uploads.list(request, soon()).await?;
+            let mut doomed = Vec::new();
+            for upload in listed.uploads {
+                let began_unix_ms = UnfinishedUploads::began_unix_ms(&upload, now_unix_ms);
+                let due =
+                    self.policy.upload_due(&upload.key, began_unix_ms).filter(|due| due.has_come(clock));
+                let Some(due) = due.filter(|_| seen.insert((upload.key.clone(), upload.id.clone()))) else {
+                    continue;
+                };
+                found.push(Expired {
+                    key: upload.key.clone(),
+                    kind: "upload".to_owned(),
+                    id: upload.id.clone(),
                     size: upload.bytes,
                     rule: due.rule.to_owned(),
-                }));
-                due.is_some() && matches!(self.mode, Mode::Delete(_))
-            });
-            let uploads = &uploads;
-            let aborts = stream::iter(due).map(|upload| async move { uploads.abort(&upload, soon()).await });
+                });
+                doomed.extend(matches!(self.mode, Mode::Delete(_)).then_some(upload));
+            }
+            let has_progressed = !doomed.is_empty();
+            let aborts =
+                stream::iter(doomed).map(|upload| async move { uploads.abort(&upload, soon()).await });
             aborts.buffer_unordered(KEYS_AT_ONCE).try_collect::<()>().await?;
+            if !(listed.truncated && has_progressed) {
+                return Ok(!listed.truncated);
+            }
         }
-        Ok(expired)
     }
 
     async fn entry(&self, key: &Key, number: u64) -> Result<Option<Entry>, Error> {
