@@ -111,7 +111,12 @@ mod tests {
 
     #[test]
     fn a_node_that_is_its_own_zone_has_its_full_id_as_a_name() {
-        let node = NodeStatus { node_id: "a1".into(), zone: "a1".into(), ..Default::default() };
+        let node = NodeStatus {
+            node_id: "a1".into(),
+            zone: "a1".into(),
+            peer_address: "host:1".into(),
+            ..Default::default()
+        };
         let status = StatusResponse { nodes: vec![node], ..Default::default() };
         assert_eq!(ids_of(&status, "a1").unwrap(), ["a1"]);
     }
