@@ -16,9 +16,10 @@ use node_settings::jwt::user_claims;
 use tokio::time::Instant;
 
 use crate::authenticator::TOKEN_BYTES_MAX;
-use crate::authorizer::{Authorizer, refusal};
+use crate::authorizer::Authorizer;
 use crate::delegations::check::{lend, split_token};
 use crate::principal::Identity;
+use crate::refusal::refusal;
 
 pub(crate) async fn explain(
     authorizer: &Authorizer,

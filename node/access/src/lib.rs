@@ -24,6 +24,7 @@ pub mod principal;
 pub mod reach;
 pub mod receivers;
 pub mod redact;
+pub mod refusal;
 mod root_keys;
 pub mod session;
 pub mod signer;

@@ -21,10 +21,11 @@ use prost::Message as _;
 
 use crate::admission::limiter::Limiter;
 use crate::authenticator::lasting_authority;
-use crate::authorizer::{Authorizer, refusal};
+use crate::authorizer::Authorizer;
 use crate::context::RequestContext;
 use crate::delegations::{Import, Row as _, StoredGrant, Table};
 use crate::link::{LinkToken, parse_view};
+use crate::refusal::refusal;
 use crate::signer::{check_level_4, delegate};
 use crate::standby::check_sharing;
 
