@@ -22,7 +22,12 @@ impl Document {
 
     /// Whether it has room for so many more bytes, beside the reserve.
     pub(crate) fn has_room_for(&self, bytes: usize) -> bool {
-        self.bytes_after_rotation(self.stored_bytes() + bytes) <= BODY_BYTES_MAX - RESERVED_BYTES
+        bytes <= self.room_bytes()
+    }
+
+    /// By how much it can grow, beside the reserve.
+    pub(crate) fn room_bytes(&self) -> usize {
+        (BODY_BYTES_MAX - RESERVED_BYTES).saturating_sub(self.bytes_after_rotation(self.stored_bytes()))
     }
 
     /// Errors if a write of it in place of `before` would, for a preview.

@@ -13,7 +13,11 @@ use crate::group::StoredGroup;
 /// Among the voided names of a base that lacks the entries of some access keys, for lack of space.
 pub(super) const PLAIN_KEYS: &str = "keys";
 
+/// An upper bound for an entry's record in a base, without its name.
+const BASE_ENTRY_BYTES: usize = 128;
+
 /// What a command asks of the merge.
+#[derive(Clone, Copy)]
 pub(super) struct Terms<'a> {
     /// Whether it merges the entries of a bucket or, for `None`, those of the whole cluster.
     pub(super) covers: &'a dyn Fn(Option<&str>) -> bool,
@@ -23,6 +27,8 @@ pub(super) struct Terms<'a> {
     pub(super) discards_own: bool,
     /// New credentials and hooks are only checked.
     pub(super) is_standby: bool,
+    /// By how much the entries may grow in all. An entry that needs more is left out. `None`: the write checks the size.
+    pub(super) room_bytes: Option<usize>,
 }
 
 pub(super) struct Merger<'a> {
@@ -243,6 +249,7 @@ impl Merger<'_> {
         };
         new.check(&entry.name, entry.here.as_ref(), &around)?;
         if !entry.waits {
+            self.take_room(entry, &new)?;
             let stored_as =
                 side_of(&new).digest().filter(|digest| entry.there_side.digest() != Some(*digest));
             self.base.on_crossed(entry.id.clone(), entry.there_side, stored_as);
@@ -255,6 +262,19 @@ impl Merger<'_> {
         let changes = K::changes(entry.here.as_ref(), &new);
         K::table(self.document).insert(entry.name.clone(), new);
         Ok(Item { restored: true, kept, changes, ..entry.item() })
+    }
+
+    fn take_room<K: Kind>(&mut self, entry: &Entry<K>, new: &K) -> Result<(), &'static str> {
+        let Some(room_bytes) = &mut self.terms.room_bytes else { return Ok(()) };
+        let bytes = |entry: &K| serde_json::to_vec(entry).expect("it is text and numbers").len();
+        let growth_bytes = match &entry.here {
+            Some(old) => bytes(new).saturating_sub(bytes(old)),
+            None => bytes(new) + 2 * entry.id.len() + BASE_ENTRY_BYTES,
+        };
+        *room_bytes = room_bytes
+            .checked_sub(growth_bytes)
+            .ok_or("the cluster's settings have no room for it: remove unused keys or rules there")?;
+        Ok(())
     }
 
     /// An outdated entry that stays in force is a conflict, since it may give access that its sender has withdrawn.

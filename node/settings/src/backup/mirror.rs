@@ -100,9 +100,22 @@ impl Export {
             },
             discards_own: change.discards_own,
             is_standby: !change.promote,
+            room_bytes: None,
         };
-        let mut items = Merger { document, base: &mut base, export: &self, target, terms }.run();
-        asked.store(base, document);
+        let merge = |document: &mut Document, terms| {
+            let mut base = base.clone();
+            let items = Merger { document, base: &mut base, export: &self, target, terms }.run();
+            asked.store(base, document);
+            items
+        };
+        let unmerged = document.clone();
+        let mut items = merge(document, terms);
+        // One entry that does not fit must not keep revocations and objects from crossing.
+        if !change.promote && document.check_fits(&unmerged).is_err() {
+            let room_bytes = Some(unmerged.room_bytes());
+            *document = unmerged;
+            items = merge(document, Terms { room_bytes, ..terms });
+        }
         if change.promote {
             describe_opening(&mut items, &change.buckets, document);
         }

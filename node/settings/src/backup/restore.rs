@@ -45,6 +45,7 @@ impl Export {
             },
             discards_own: false,
             is_standby: false,
+            room_bytes: None,
         };
         let mut items = Merger { document, base: &mut Base::default(), export: &self, target, terms }.run();
         for (name, bucket) in self.buckets.iter().filter(|(name, _)| !replaced.contains(name.as_str())) {
