@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber } from "../harness/server.mjs";
@@ -214,4 +215,26 @@ test("with MinIO, which gives no evidence", async (t) => {
     await mirror.exits(0, "--promote", "--held-deletes=apply");
     assert.deepEqual((await s3.listObjectsV2({ Bucket: "out" })).Contents.map(({ Key }) => Key), ["2", "3", "4"]);
   });
+});
+
+test("a promotion does not apply the held delete of a file that the source has just restored", async (t) => {
+  const scope = Scope.of(t);
+  const [a, b] = await startSites(scope);
+  await Promise.all([a.put("docs/restored", "x"), a.put("docs/deleted", "x")]);
+  await a.cli.run("backup", "nightly");
+  const mirror = new Mirror(scope, a, b);
+  await mirror.pass();
+  const follower = await mirror.follow("--max-deletes=0");
+  await a.cli.run("rm", "-r", "docs/");
+  await follower.until("it holds the deletes", async () => (await follower.metric("held_deletes", "docs")) === 2);
+  // The pauses between comparisons double, and the next comparison would hide the fault.
+  await sleep(17_000);
+  await a.cli.run("restore", "nightly", "docs/restored");
+  for (const key of ["later-1", "later-2"]) {
+    await a.put(`docs/${key}`, "x");
+    await follower.until(`${key} has crossed`, async () => (await keysOf(b, "docs")).includes(key));
+  }
+  await follower.stop();
+  await mirror.exits(0, "--promote", "--held-deletes=apply");
+  assert.deepEqual(await keysOf(b, "docs"), ["later-1", "later-2", "restored"]);
 });

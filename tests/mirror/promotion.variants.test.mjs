@@ -40,20 +40,23 @@ test("a secret that was replaced during its last request stays replaced", async 
   assert.match(output, /secret: replaced/);
 });
 
-test("a failback does not publish the second site's private files under a setting that never crossed", async (t) => {
-  const scope = Scope.of(t);
-  const [a, b] = await startSites(scope);
-  await setBucket(a, "docs", "");
-  const mirror = new Mirror(scope, a, b);
-  await mirror.pass();
-  await setBucket(a, "docs", "public_read = true");
-  await mirror.exits(0, "--promote");
-  await b.put("docs/secret", "private");
+for (const [callers, wider] of [["anybody", "public_read = true"], ["signed-in users", 'allow = [{ prefix = "", verbs = ["read"] }]']]) {
+  test(`a failback does not open the second site's files to ${callers} under a setting that never crossed`, async (t) => {
+    const scope = Scope.of(t);
+    const [a, b] = await startSites(scope);
+    await setBucket(a, "docs", "");
+    const mirror = new Mirror(scope, a, b);
+    await mirror.pass();
+    await setBucket(a, "docs", wider);
+    await mirror.exits(0, "--promote");
+    await b.put("docs/secret", "private");
 
-  const back = reversed(a, b);
-  await back.exits(0, "--overwrite");
-  assert.match(await back.exits(4, "--promote"), /own settings of bucket docs would make files public.*--loosen-settings/);
-  await back.exits(0, "--promote", "--loosen-settings", "--dry-run");
-  await back.exits(0, "--promote", "--discard-target-changes");
-  assert.equal(await anonymousStatus(a, "docs/secret"), 401);
-});
+    const back = reversed(a, b);
+    await back.exits(0, "--overwrite");
+    assert.match(await back.exits(4, "--promote"), /own settings of bucket docs give access that the source's do not.*--loosen-settings/);
+    await back.exits(0, "--promote", "--loosen-settings", "--dry-run");
+    await back.exits(0, "--promote", "--discard-target-changes");
+    assert.equal(await anonymousStatus(a, "docs/secret"), 401);
+    assert.equal((await a.cli.run("bucket", "show", "docs")).trim(), "");
+  });
+}

@@ -34,6 +34,10 @@ struct State {
     /// Deletes that are allowed, and that the stored budget lacks.
     spent: u64,
     held: Vec<Held>,
+    /// A delete was held since the last comparison began.
+    has_held_lately: bool,
+    /// The pages may have a delete that was held before that. Pages with only releases do not count, or those would never end.
+    has_held_before: bool,
     /// The losses without evidence that the last verdict has allowed, and that are yet to be made.
     allowed: Losses,
     target_versions: u64,
@@ -50,11 +54,12 @@ pub(crate) struct Weighed {
 
 impl Guard {
     pub(crate) fn new(run: Arc<Run>, pair: Pair, stored: Holds, overwrites: bool) -> Self {
+        let has_held_before = !stored.held.is_empty();
         Self {
             run,
             pair,
             overwrites,
-            state: State { stored, ..State::default() }.into(),
+            state: State { stored, has_held_before, ..State::default() }.into(),
             saving: Default::default(),
         }
     }
@@ -179,7 +184,21 @@ impl Guard {
             Effect::Overwrites { old, new } if new.is_marker() => Some(held(old, true)),
             _ => None,
         }));
-        self.state.lock().held.extend(deletes);
+        self.state.lock().has_held_lately |= !deletes.is_empty();
+        self.append(deletes).await
+    }
+
+    /// Cancels any held deletes of a key that is equal at both sides now, as after a restore at the source.
+    pub(crate) async fn release(&self, key: &str) -> Result<()> {
+        let may_be_held = {
+            let state = self.state.lock();
+            state.has_held_before || state.has_held_lately
+        };
+        if may_be_held { self.append(vec![Held::release(key)]).await } else { Ok(()) }
+    }
+
+    async fn append(&self, entries: Vec<Held>) -> Result<()> {
+        self.state.lock().held.extend(entries);
         let is_page_full = self.state.lock().held.len() >= PAGE_ENTRIES_MAX;
         if is_page_full { self.save().await } else { Ok(()) }
     }
@@ -214,6 +233,10 @@ impl Guard {
     /// A comparison begins. Answers the first page of the deletes that it will hold.
     pub(crate) async fn on_comparing(&self) -> Result<u64> {
         let created = self.run.source.created(&self.pair.from).await.map_err(Error::at_source)?;
+        {
+            let mut state = self.state.lock();
+            state.has_held_before |= std::mem::take(&mut state.has_held_lately);
+        }
         self.save().await?;
         let mut state = self.state.lock();
         if state.created != created {
@@ -270,6 +293,7 @@ impl Guard {
             let stored = self.ledger().update(change).await?;
             self.state.lock().stored = stored;
         }
+        self.state.lock().has_held_before &= first_page.is_none();
         self.ledger().remove_pages::<Vec<Held>>(before.held.start..after.held.start).await
     }
 

@@ -184,7 +184,13 @@ impl Syncer {
             return Ok(None);
         }
         if guarded.is_empty() || were_shown || mode == Mode::Lose && self.guard.admit(weighed.losses).await? {
-            return Ok(self.take(attempt, guarded, versions).await?.then_some(done));
+            if !self.take(attempt, guarded, versions).await? {
+                return Ok(None);
+            }
+            if !is_dry_run && !sides.source.is_empty() && !sides.target.is_empty() {
+                self.guard.release(key).await?;
+            }
+            return Ok(Some(done));
         }
         // No visitor reaches a pruned release, so a promotion need not ask about it.
         if !is_dry_run && weighed.losses.budgeted > 0 {

@@ -83,7 +83,7 @@ pub(crate) struct Holds {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Held {
     pub(crate) key: String,
-    /// The target's version, by [`Held::copy_id`].
+    /// The target's version, by [`Held::copy_id`]. Empty: the key was equal at both sides, which cancels its earlier entries.
     pub(crate) copy: String,
     /// A delete marker has taken its place, as it does while versioning is suspended.
     pub(crate) leaves_marker: bool,
@@ -235,6 +235,15 @@ impl Ledger<'_> {
 }
 
 impl Held {
+    /// The entry that cancels the earlier ones of a key.
+    pub(crate) fn release(key: &str) -> Self {
+        Self { key: key.to_owned(), copy: String::new(), leaves_marker: false }
+    }
+
+    pub(crate) fn is_release(&self) -> bool {
+        self.copy.is_empty()
+    }
+
     /// Tells a version from a later write with the same id.
     pub(crate) fn copy_id(copy: &Item) -> String {
         let origin = copy.head.headers.get(crate::item::ORIGIN);

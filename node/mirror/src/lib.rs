@@ -17,6 +17,7 @@ mod ledger;
 mod mark;
 mod migration;
 mod mirror;
+mod missing;
 mod progress;
 mod promotion;
 mod report;

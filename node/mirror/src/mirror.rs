@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, try_join_all};
@@ -15,6 +16,7 @@ use crate::adoption::Adoption;
 use crate::bucket::{Bucket, UNNOTICED_MS_MAX};
 use crate::error::{Error, Kind, Result};
 use crate::ledger::{Horizon, Ledger};
+use crate::missing;
 use crate::report::{Counts, LeftBehind, Observer};
 use crate::run::{Options, Pair, Run, unix_ms};
 use crate::scope::{BUCKETS_MAX, sources, wanted_pairs};
@@ -32,6 +34,8 @@ pub struct Mirror {
     left_out: Mutex<Vec<(Pair, u64)>>,
     /// Since when a follower has been unable to add the source's new buckets.
     refused_since_ms: Mutex<Option<u64>>,
+    /// The target may have a record of [`missing`] buckets.
+    may_have_missing: AtomicBool,
     /// The buckets of an S3 target that this follower has seen as standbys.
     s3_standbys: Mutex<BTreeSet<String>>,
     /// Why a follower waits.
@@ -67,6 +71,7 @@ impl Mirror {
             buckets: Mutex::default(),
             left_out: Mutex::default(),
             refused_since_ms: Mutex::default(),
+            may_have_missing: AtomicBool::new(true),
             s3_standbys: Mutex::default(),
             halt: Mutex::default(),
             backlog_ms: Mutex::default(),
@@ -314,8 +319,39 @@ impl Mirror {
         added
     }
 
-    /// Adopts the wanted buckets that are not `known`.
+    /// Adopts the wanted buckets that are not `known`, and records those that stay missing.
     async fn adopt(&self, known: Vec<Pair>) -> Result<(Vec<Bucket>, Vec<Pair>)> {
+        let has_left_out = !known.is_empty() && !self.left_out.lock().is_empty();
+        let adopted = self.try_adopt(known).await;
+        let is_complete = match &adopted {
+            Ok((_, left_out)) => left_out.is_empty() && !has_left_out,
+            // A run that has not reached its source knows of no bucket.
+            Err(error) if error.kind == Kind::Invalid && !self.run.source_id().is_empty() => false,
+            Err(_) => return adopted,
+        };
+        if let Err(error) = self.record_missing(is_complete).boxed().await {
+            self.run.observer.on_failure(&error.about("cannot record which buckets are missing").message);
+        }
+        adopted
+    }
+
+    async fn record_missing(&self, is_complete: bool) -> Result<()> {
+        let Run { options, target, .. } = &*self.run;
+        if options.dry_run || !options.buckets.is_empty() || !target.is_cluster() {
+            return Ok(());
+        }
+        if !is_complete {
+            self.may_have_missing.store(true, Ordering::Relaxed);
+            return missing::record(&self.run).await;
+        }
+        if self.may_have_missing.load(Ordering::Relaxed) {
+            missing::clear(&self.run).await?;
+            self.may_have_missing.store(false, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    async fn try_adopt(&self, known: Vec<Pair>) -> Result<(Vec<Bucket>, Vec<Pair>)> {
         let own = self.run.ask_target(String::new()).await?;
         if known.is_empty() {
             self.note_s3_standbys().await?;

@@ -1,6 +1,7 @@
 //! Makes standbys primary, from what their mirror has left at the target. It never contacts the source.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::future::{BoxFuture, try_join_all};
@@ -16,9 +17,10 @@ use crate::error::{Kind, Result};
 use crate::item::Item;
 use crate::ledger::{Filled, Held, Holds, Ledger, Standing};
 use crate::migration::{Arrival, HIDDEN_KEYS};
+use crate::missing;
 use crate::report::{Action, Change, LeftBehind, Observer};
 use crate::run::{configs_in, survey_target, unix_ms};
-use crate::settings::{Saved, widens, widens_for_anybody};
+use crate::settings::{Saved, widens};
 use crate::sharing::{ROW, Shared, is_live};
 use crate::store::{PROMOTING, Place, Store};
 
@@ -173,6 +175,7 @@ impl Promotion<'_> {
         if arrivals.is_empty() {
             settings.warnings.extend(self.outdated_drills(&source, &configs).await?);
         }
+        settings.warnings.extend(self.missing_buckets(&source).await?);
         settings
             .warnings
             .extend(arrivals.values().any(|it| it.may_hide_keys).then(|| HIDDEN_KEYS.to_owned()));
@@ -251,7 +254,7 @@ impl Promotion<'_> {
         Ok(())
     }
 
-    /// Answers a refusal for each bucket that keeps settings of its own, which publish files that are private at the source.
+    /// Answers a refusal for each bucket that keeps settings of its own, which give access that the source's do not.
     async fn check_own_settings(
         &self,
         buckets: &[String],
@@ -262,19 +265,41 @@ impl Promotion<'_> {
             return Ok(Vec::new());
         }
         let own_configs = configs_in(&survey_target(self.target, String::new()).await?.json);
-        let publishes = |bucket: &&String| {
+        let is_wider = |bucket: &&String| {
             let is_kept = |item: &ImportedSetting| item.kept && item.name == format!("bucket {bucket}");
             let [theirs, ours] =
                 [configs, &own_configs].map(|all| all.get(*bucket).map_or("", String::as_str));
-            rehearsed.items.iter().any(is_kept) && widens_for_anybody(theirs, ours)
+            rehearsed.items.iter().any(is_kept) && widens(theirs, ours)
         };
         let refusal = |bucket| {
             format!(
-                "the target's own settings of bucket {bucket} would make files public that are private at the source: take the \
+                "the target's own settings of bucket {bucket} give access that the source's do not, also to the source's files: take the \
                  source's with --discard-target-changes, or pass --loosen-settings"
             )
         };
-        Ok(buckets.iter().filter(publishes).map(refusal).collect())
+        Ok(buckets.iter().filter(is_wider).map(refusal).collect())
+    }
+
+    /// Warns of each bucket of this source that its mirror could not add.
+    async fn missing_buckets(&self, source: &str) -> Result<Vec<String>> {
+        if !self.buckets.is_empty() || !self.target.is_cluster() {
+            return Ok(Vec::new());
+        }
+        let names = missing::read(self.target, source).await?;
+        let sources = self.target.sources(&names).await?;
+        let mut warnings = Vec::new();
+        for name in names {
+            let has_crossed = match sources.get(&name) {
+                Some(id) if id.is_empty() => self.ledger(&name).read::<Standing>().await?.source == source,
+                id => id.is_some_and(|id| id == source),
+            };
+            if !has_crossed {
+                warnings.push(format!(
+                    "the mirror could not add the source's bucket {name}, so none of its objects are here"
+                ));
+            }
+        }
+        Ok(warnings)
     }
 
     /// Warns of each bucket of this source that was promoted before, and so has not followed it.
@@ -415,9 +440,14 @@ impl Promotion<'_> {
         let ledger = self.ledger(bucket);
         let mut seen = BTreeSet::new();
         let mut count = 0;
-        for number in ledger.read::<Holds>().await?.held {
+        let pages = ledger.read::<Holds>().await?.held;
+        let releases = last_releases(ledger, pages.clone()).await?;
+        for number in pages {
             let mut keys = BTreeMap::<_, Vec<_>>::new();
-            for held in ledger.read_page::<Vec<Held>>(number).await? {
+            for (index, held) in ledger.read_page::<Vec<Held>>(number).await?.into_iter().enumerate() {
+                if releases.get(&held.key).is_some_and(|release| (number, index) <= *release) {
+                    continue;
+                }
                 if seen.insert(*blake3::hash([&*held.copy, &held.key].concat().as_bytes()).as_bytes()) {
                     keys.entry(held.key.clone()).or_default().push(held);
                 }
@@ -467,6 +497,19 @@ impl Promotion<'_> {
     fn ledger<'b>(&'b self, bucket: &'b str) -> Ledger<'b> {
         Ledger { store: self.target, bucket }
     }
+}
+
+/// By key, the page and the index of its last [release](Held::release).
+async fn last_releases(ledger: Ledger<'_>, pages: Range<u64>) -> Result<BTreeMap<String, (u64, usize)>> {
+    let mut releases = BTreeMap::new();
+    for number in pages {
+        for (index, held) in ledger.read_page::<Vec<Held>>(number).await?.into_iter().enumerate() {
+            if held.is_release() {
+                releases.insert(held.key, (number, index));
+            }
+        }
+    }
+    Ok(releases)
 }
 
 /// The settings that a promotion sends: those of a cluster, or what the mirror has read at an S3 store.

@@ -284,17 +284,6 @@ pub(crate) fn widens(old: &str, new: &str) -> bool {
     loosens(&old, &BucketPolicy { undo: old.undo.clone(), ..new })
 }
 
-/// Whether the settings `new` may allow anonymous callers more than `old`.
-pub(crate) fn widens_for_anybody(old: &str, new: &str) -> bool {
-    let [old, new] = [old, new].map(|text| {
-        let BucketPolicy { public_read, acl, object_acls, public, mut rules, .. } =
-            parse_bucket_config(text).unwrap_or_default();
-        rules.retain(|rule| rule.issuer.is_none());
-        BucketPolicy { public_read, acl, object_acls, public, rules, ..BucketPolicy::default() }
-    });
-    loosens(&old, &new)
-}
-
 fn hash_of(address: &str) -> String {
     blake3::hash(address.as_bytes()).to_hex()[..16].to_owned()
 }
