@@ -102,6 +102,21 @@ pub async fn restore(
     client.use_attributes();
     let mut settings = Importer::prepare(client, archive, options, scope, parse, observer).await?;
     let mut imported = settings.rehearse(archive, observer).await?;
+    // A refusal of the links or grants, as in a standby, must come before any change.
+    for (kind, _) in sharing.iter().filter(|(_, pages)| pages.is_some() && !options.dry_run) {
+        let pages = archive.sharing(*kind)?;
+        let dry_run = true;
+        crate::sharing::restore(
+            client,
+            *kind,
+            pages,
+            scope,
+            &settings.reused,
+            dry_run,
+            &mut Restored::default(),
+        )
+        .await?;
+    }
     if summary.failed > 0 {
         observer.on_warning(&format!(
             "the generation lacks {} objects that its backup could not read",
