@@ -21,6 +21,7 @@ paths:
       summary: Write an object
       description: Each header `x-holdfast-meta-NAME` is stored as user metadata.
       parameters:
+        - &required-version { name: version, in: query, schema: *string, description: Requires that this is the current version }
         - &if-match { name: If-Match, in: header, schema: *string, description: "Requires this ETag, or with `*` any object" }
         - { name: If-None-Match, in: header, schema: { type: string, enum: ["*"] }, description: Requires that the key is absent }
         - &op-id { name: x-holdfast-op-id, in: header, schema: *string, description: "A UUIDv7 as 32 hex digits, which makes [retries](http.md#retries) idempotent" }
@@ -76,7 +77,7 @@ paths:
       operationId: deleteObject
       summary: Delete an object
       parameters:
-        - { name: version, in: query, schema: *string, description: Requires that this is the current version }
+        - *required-version
         - *if-match
         - *op-id
       responses: { "204": { description: Deleted }, "404": *absent, "412": *failed, default: *other }

@@ -181,3 +181,12 @@ test("a delete whose URL names another version, or an S3 call, keeps the object"
     assert.equal((await server.request("DELETE", `/o/b/k?${query}`)).status, status, query);
   }
 });
+
+test("a put whose URL names another version keeps the object", async (t) => {
+  const server = await Server.start(Scope.of(t), "node");
+  await server.put("b/k", "old");
+  const { version } = JSON.parse((await server.request("GET", "/o/b")).text).objects[0];
+  const put = async (body, headers) => (await server.request("PUT", `/o/b/k?version=${version}`, { body, headers })).status;
+  assert.deepEqual([await put("none", { "if-none-match": "*" }), await put("new"), await put("stale")], [400, 200, 412]);
+  assert.equal((await server.object("GET", "b/k")).text, "new");
+});

@@ -10,6 +10,7 @@ use holdfast_core::hash_tree::Hash;
 use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::ids::{ObjectName, OpId};
 use holdfast_core::record::{BODY_BYTES_MAX, Record};
+use holdfast_core::term::Version;
 use holdfast_core::upload::OBJECT_BYTES_MAX;
 use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, request};
@@ -21,7 +22,7 @@ use node_http::read::{HASH, METADATA_PREFIX, hex};
 use node_http::reply;
 use node_http::reply::ascii;
 use node_http::streamed_put::store_pieces;
-use node_http::view::view_of;
+use node_http::view::{parameter, view_of};
 use node_objects::{Charge, ObjectApi, RequestContext, StreamedPut, check_head, object_too_large};
 use node_s3::is_subresource;
 use percent_encoding::{CONTROLS, percent_decode, percent_encode};
@@ -42,7 +43,11 @@ pub(super) async fn put(
     charge: &Arc<Charge>,
     metrics: &Metrics,
 ) -> Result<Response<Body>, Error> {
-    let mut checked = check(&parts.headers, name);
+    let mut checked = check(&parts.headers, name).and_then(|(mut put, hash, md5)| {
+        let version = parameter(parts.uri.query(), "version").and_then(|text| text.parse().ok());
+        put.condition = with_version(put.condition, version)?;
+        Ok((put, hash, md5))
+    });
     // Browsers and tools add these by themselves. They equal the default, so a cluster in mid-upgrade loses nothing.
     if let Ok((put, ..)) = &mut checked
         && api.check_headers(&put.head.headers).is_err()
@@ -110,10 +115,7 @@ pub(super) async fn delete(
     parts: &request::Parts,
 ) -> Result<Response<Body>, Error> {
     check_query(parts)?;
-    let condition = match (mutation_condition(&parts.headers)?, view_of(parts.uri.query())?.version) {
-        (Condition::Always | Condition::IfPresent, Some(version)) => Condition::IfVersion(version),
-        (condition, _) => condition,
-    };
+    let condition = with_version(mutation_condition(&parts.headers)?, view_of(parts.uri.query())?.version)?;
     let op = op_id(&parts.headers)?;
     let deleted = api.delete(context, name, op, condition, op.is_some()).await?;
     if deleted.found {
@@ -122,6 +124,15 @@ pub(super) async fn delete(
         let error = Error::new(Code::NotFound, "there is no such object: nothing was deleted");
         Err(error.with_tombstone(deleted.version))
     }
+}
+
+/// A URL with `?version=` names one state of its object, so a write through it must not change another.
+fn with_version(of_headers: Condition, version: Option<Version>) -> Result<Condition, Error> {
+    let Some(pinned) = version.map(Condition::IfVersion) else { return Ok(of_headers) };
+    if matches!(of_headers, Condition::Always | Condition::IfPresent) || of_headers == pinned {
+        return Ok(pinned);
+    }
+    Err(Invalid::new("?version= contradicts If-Match or If-None-Match: send only one of them").into())
 }
 
 /// With one of S3's parameters, the caller means something else than to delete the current object.
