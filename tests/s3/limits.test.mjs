@@ -47,6 +47,9 @@ test("limits", async (t) => {
     await s3.putObject({ Bucket, Key: "cached", Body: "meow", CacheControl });
     const url = new Wire(`http://127.0.0.1:${port}`, credentials).presign("GET", `/${Bucket}/cached`);
     assert.equal((await answers(send("GET", url), "200")).headers["cache-control"], "private, max-age=600");
+    const brief = new Wire(cluster.urls[0], credentials).presign("GET", `/${Bucket}/cached`, 300);
+    const maxAge = (await answers(send("GET", brief), "200")).headers["cache-control"].match(/^private, max-age=(\d+)$/)[1];
+    assert(Number(maxAge) <= 300, "the browser's cache must not outlast the URL");
     await cluster.cli.run("key", "revoke", credentials.accessKeyId);
     await answers(send("GET", url), "403 InvalidAccessKeyId");
     assert.equal((await s3.headObject({ Bucket, Key: "cached" })).CacheControl, CacheControl, "tools copy it");

@@ -80,8 +80,7 @@ impl Caching {
             make_private(headers);
         }
         if let Some(max_age_s) = self.max_age_s {
-            let given = headers.get(CACHE_CONTROL).and_then(|value| value.to_str().ok()).unwrap_or("private");
-            headers.insert(CACHE_CONTROL, ascii(capped(given, max_age_s)));
+            limit_age(headers, max_age_s);
         }
     }
 }
@@ -99,6 +98,12 @@ pub fn finish<B>(response: &mut Response<B>, is_read: bool) {
             Vec::from_iter(headers.get_all(VARY).iter().filter_map(|line| line.to_str().ok())).join(", ");
         headers.insert(VARY, ascii(names));
     }
+}
+
+/// Keeps the browser's cache from serving a [private](make_private) response for longer than its URL lasts.
+pub fn limit_age(headers: &mut HeaderMap, max_age_s: u64) {
+    let given = headers.get(CACHE_CONTROL).and_then(|value| value.to_str().ok()).unwrap_or("private");
+    headers.insert(CACHE_CONTROL, ascii(capped(given, max_age_s)));
 }
 
 /// What [`make_private`] has written, with a lifetime of at most `max_s`. `Expires` and heuristics could give a longer one.

@@ -1,6 +1,7 @@
 //! The supported S3 calls and their handlers. s3s answers all others with `NotImplemented`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_core::access::{On, Verb};
 use holdfast_core::error::{Code, Error};
@@ -42,6 +43,8 @@ pub(crate) struct Call {
     pub(crate) is_signed: bool,
     /// Its signature is in an `Authorization` header.
     pub(crate) has_authorization: bool,
+    /// How long its presigned URL still lasts.
+    pub(crate) url_lifetime: Option<Duration>,
     /// For what it reads.
     pub(crate) charge: Arc<Charge>,
     /// Added to a successful response.
@@ -137,7 +140,7 @@ calls! {
 
 impl Call {
     fn new<I>(backend: &Backend, mut request: S3Request<I>) -> (Self, I) {
-        let Passed { is_signed, has_authorization, aside, .. } =
+        let Passed { is_signed, has_authorization, url_lifetime, aside, .. } =
             request.extensions.remove().unwrap_or_default();
         let context = context_of(&request.extensions);
         let call = Self {
@@ -149,6 +152,7 @@ impl Call {
             headers: request.headers,
             aside,
             has_authorization,
+            url_lifetime,
             is_signed,
             response_headers: HeaderMap::new(),
             response_extensions: http::Extensions::new(),

@@ -48,6 +48,8 @@ pub(crate) struct Passed {
     pub(crate) token: Option<String>,
     /// Its signature is in an `Authorization` header.
     pub(crate) has_authorization: bool,
+    /// How long its presigned URL still lasts.
+    pub(crate) url_lifetime: Option<Duration>,
     pub(crate) is_form: bool,
     pub(crate) aside: Aside,
 }
@@ -106,6 +108,7 @@ impl Gate<'_> {
         let aside = normalize::request(&mut parts, parameters, self.is_minio)?;
         parts.extensions.insert(Passed {
             is_signed: signed.is_some(),
+            url_lifetime: signed.as_ref().and_then(|signed| signed.lifetime),
             token: signed.map(|signed| signed.key.token),
             has_authorization,
             is_form: form.is_some(),

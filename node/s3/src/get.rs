@@ -9,7 +9,7 @@ use holdfast_core::record::Object;
 use http::header::{ACCEPT_RANGES, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_RANGE, ETAG};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::StreamBody;
-use node_http::caching::make_private;
+use node_http::caching::{limit_age, make_private};
 use node_http::range::content_range;
 use node_http::read::{HASH, charge_for, hex};
 use node_http::reply::ascii;
@@ -224,6 +224,7 @@ fn representation(call: &Call, object: &Object) -> S3Result<HeaderMap> {
             call.aside.parameters.get("response-cache-control").filter(|value| keeps_caches_out(value));
         let kept = asked.and_then(|_| headers.get(CACHE_CONTROL).cloned());
         make_private(&mut headers);
+        limit_age(&mut headers, call.url_lifetime.unwrap_or_default().as_secs());
         if let Some(value) = kept {
             headers.insert(CACHE_CONTROL, value);
         }
