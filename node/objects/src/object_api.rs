@@ -253,6 +253,15 @@ impl ObjectApi {
         charged.map_err(|error| self.authorizer.logged(&context.principal, error))
     }
 
+    /// The size of a page whose items are charged to the caller's rate. `asked` is 0 for the default.
+    pub(crate) fn charged_page_size(&self, context: &RequestContext, asked: u32) -> u32 {
+        match (self.authorizer.account(&context.principal), asked) {
+            (None, _) => asked,
+            (Some(_), 0) => self.limiter.page_items_max(),
+            (Some(_), _) => asked.min(self.limiter.page_items_max()),
+        }
+    }
+
     /// Charges work that is already done to its caller's rate. Only later requests wait for it.
     pub(crate) fn owe(&self, context: &RequestContext, operations: u32) {
         if let Some(account) = self.authorizer.account(&context.principal) {

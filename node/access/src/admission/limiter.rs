@@ -20,6 +20,8 @@ use crate::principal::Principal;
 const SWEEP_AT_MIN: Limit = Limit::new("idle accounts", 1024, 1);
 /// A request that hangs up leaves its debt, so the rate is not booked further ahead.
 const RATE_WAIT_MAX: Duration = Duration::from_secs(10);
+/// At the default rate, that is a full page.
+const PAGE_DEBT_S_MAX: u32 = 2;
 
 /// The usage of all callers of one node.
 pub struct Limiter {
@@ -74,6 +76,11 @@ impl Limiter {
     /// Charges further operations of an admitted request to the account's rate. Later requests wait for them.
     pub fn charge(&self, principal: &Principal, account: u128, operations: u32) -> Result<(), Error> {
         self.book(account, operations, principal.transit.wait_max.min(RATE_WAIT_MAX)).map(drop)
+    }
+
+    /// The most items of a page that an account pays for soon enough for its next request not to time out.
+    pub fn page_items_max(&self) -> u32 {
+        self.limits.rate.saturating_mul(PAGE_DEBT_S_MAX).max(1)
     }
 
     /// Charges work that is under way, however far the account is in debt.

@@ -140,6 +140,7 @@ impl VersionApi<'_> {
     /// Answers `Versions.ListTrash`.
     pub async fn list_trash(&self, request: v1::ListRequest) -> Result<v1::ListTrashResponse, Error> {
         let v1::ListRequest { bucket, prefix, delimiter, page_token, page_size } = request;
+        let page_size = self.api.charged_page_size(self.context, page_size);
         let (asked, principal) =
             (list_query(&bucket, &prefix, &delimiter, "", page_size)?, &self.context.principal);
         let is_own_only = self

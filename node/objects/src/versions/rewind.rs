@@ -34,7 +34,8 @@ impl VersionApi<'_> {
     /// Answers `Versions.Rewind`. A transient error fails the page, which can be repeated.
     pub async fn rewind(&self, request: v1::RewindRequest) -> Result<v1::RewindResponse, Error> {
         let v1::RewindRequest { bucket, prefix, unix_ms, dry_run, page_token } = request;
-        let query = list_query(&bucket, &prefix, "", &page_token, PAGE_KEYS.get() as u32)?;
+        let page_size = self.api.charged_page_size(self.context, PAGE_KEYS.get() as u32);
+        let query = list_query(&bucket, &prefix, "", &page_token, page_size)?;
         self.check_listing(&query).await?;
         let (reader, began) = (&self.reader()?, Instant::now());
         self.check_enabled(query.bucket()).await?;
