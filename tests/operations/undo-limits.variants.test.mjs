@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { createSecrets } from "../harness/cluster.mjs";
+import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, forEachNumber, Server } from "../harness/server.mjs";
 import { answers } from "../s3/harness/objects.mjs";
@@ -42,11 +44,19 @@ test("past a limit", async (t) => {
     assert.deepEqual(await server.json("upload", "list", "due"), []);
   });
 
-  await t.test("expire fails if it cannot see every upload", async () => {
+  await t.test("expire judges every multipart upload, also in a dry run", async () => {
     await configure("crowded", '[[expire]]\nuploads_after = "7d"');
     await forEachNumber(1001, (number) => answers(wire.send("POST", `/crowded/${number}?uploads`), "200"));
-    assertFails(await cli.attempt("expire", "crowded"), /over 1000 unfinished uploads under crowded\//, 2);
-    await cli.run("expire", "crowded/1");
+    assert.equal(await cli.run("expire", "crowded"), "");
+    const lines = (await cli.run("expire", "crowded", "--dry-run", "--in=9d", "--json")).trim().split("\n");
+    assert.equal(lines.length, 1001);
+    assert.equal(new Set(lines.map((line) => JSON.parse(line).key)).size, 1001);
+  });
+
+  await t.test("bucket delete aborts all its uploads, so that a new bucket of its name has none", async () => {
+    await cli.run("bucket", "delete", "crowded");
+    await configure("crowded", "");
+    assert.deepEqual(await server.json("upload", "list", "crowded"), []);
   });
 
   await t.test("an abort that has not seen every upload fails", async () => {
@@ -56,4 +66,18 @@ test("past a limit", async (t) => {
     await cli.run("upload", "abort", "uploads", "--all");
     assert.deepEqual(await server.json("upload", "list", "uploads"), []);
   });
+});
+
+test("a user with a low rate undeletes a trash that is larger than a request's timeout pays for", async (t) => {
+  const scope = Scope.of(t);
+  const issuer = new Issuer();
+  const node = await Server.start(scope, "node", { secrets: await createSecrets(scope), flags: ["--user-rate=20"] });
+  await issuer.register(node.cli);
+  const settings = 'trash = "1d"\nallow = [{ prefix = "{sub}/", verbs = ["read", "list", "create", "delete", "history"] }]';
+  await node.cli.run("bucket", "create", "b", await node.cli.file(settings));
+  await forEachNumber(300, (number) => node.put(`b/ann/${number}`, "x"));
+  await node.cli.run("rm", "-r", "b/ann/");
+  const ann = await node.cliOf(issuer.token("ann"));
+  await ann.run("trash", "undelete", "-r", "b/ann/");
+  assert.equal((await node.list("b")).length, 300);
 });

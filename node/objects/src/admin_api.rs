@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::access::Caller;
 use holdfast_core::error::{Code, Error};
+use holdfast_core::ids::BucketName;
 use holdfast_core::retirements::Retirements;
 use holdfast_proto::v1;
 use node_access::AccessOptions;
@@ -243,6 +244,17 @@ impl AdminApi {
     ) -> Result<v1::ListUploadsResponse, Error> {
         self.authorizer.check_admin(context)?;
         self.uploads.list(request, context.deadline).await
+    }
+
+    /// Deletes an empty bucket, with its share links, grants and unfinished uploads.
+    pub async fn delete_bucket(
+        &self,
+        context: &RequestContext,
+        request: v1::DeleteByName,
+    ) -> Result<v1::Changed, Error> {
+        let editor = self.settings(context)?;
+        let bucket = BucketName::new(&request.name)?;
+        self.uploads.end_with_bucket(&bucket, editor.delete_bucket(request).await).await
     }
 
     /// Frees an unfinished upload, whoever began it.

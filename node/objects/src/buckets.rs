@@ -26,6 +26,7 @@ use node_settings::public_config::{PublicEdit, with_quota};
 use node_settings::store::{FRESH_FOR, SettingsStore};
 use node_settings::undo_config::UndoEdit;
 
+use crate::multipart::UnfinishedUploads;
 use crate::object_api::ObjectApi;
 
 /// Records that can be made here. A data key must not be able to fill the settings.
@@ -226,7 +227,8 @@ impl<'a> Buckets<'a> {
             Some(_) => self.authorizer.check_editor(self.context),
         };
         let deleted = self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await;
-        end_with_bucket(self.backend.clone(), bucket, deleted.map(drop)).await
+        let deleted = end_with_bucket(self.backend.clone(), bucket, deleted.map(drop)).await;
+        UnfinishedUploads::new(self.backend.clone()).end_with_bucket(bucket, deleted).await
     }
 
     /// A document on the bucket, from the cached settings. It is not authorized: CORS preflights have no caller.

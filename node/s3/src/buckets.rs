@@ -94,9 +94,6 @@ pub(crate) async fn delete_bucket(call: &Call, input: DeleteBucketInput) -> S3Re
         }
         deleted => deleted.or_absent(S3ErrorCode::NoSuchBucket)?,
     }
-    if let Err(error) = call.api().multipart().abort_all(&call.context, &bucket).await {
-        tracing::debug!(%bucket, %error, "multipart uploads of a deleted bucket stay until they expire");
-    }
     Ok(DeleteBucketOutput::default())
 }
 

@@ -190,8 +190,7 @@ pub(super) async fn delete_bucket(turn: &mut Turn<'_>) -> Checked {
     let shared = Stored::under(model, Name(BUCKETS[1], ""));
     let expected = expected.and(Refusal::Invalid.unless(model.under(BUCKETS[1], "").next().is_none()));
     turn.who = who;
-    let real =
-        ask!(turn, Step, [], |s| s.admin.settings(&s.context)?.delete_bucket(by_name(&s, BUCKETS[1])).await);
+    let real = ask!(turn, Step, [], |s| s.admin.delete_bucket(&s.context, by_name(&s, BUCKETS[1])).await);
     turn.expect("delete", expected, real.map(drop))?;
     if expected.is_ok() {
         shared.iter().for_each(|stored| stored.end(&mut turn.audit.model));

@@ -121,9 +121,18 @@ pub(super) async fn multipart(turn: &mut Turn<'_>) -> Checked {
         is_completed = expected.is_ok();
         turn.expect((condition, numbers), expected, real)?;
     }
-    let aborts_all = turn.audit.is_calm && who.role == Role::Admin && !is_completed && turn.random.one_in(2);
-    let real = ask!(turn, Step, [], |s| match aborts_all {
-        true => s.api.multipart().abort_all(&s.context, &name.bucket()).await,
+    let by_operator = turn.audit.is_calm && who.role == Role::Admin && !is_completed && turn.random.one_in(2);
+    let real = ask!(turn, Step, [], |s| match by_operator {
+        true => {
+            let upload = v1::UnfinishedUpload {
+                bucket: name.bucket().to_string(),
+                key: name.real().key.to_string(),
+                id: id.to_string(),
+                multipart: true,
+                ..Default::default()
+            };
+            s.admin.abort_upload(&s.context, upload).await
+        }
         false => match s.api.multipart().abort(&s.context, &name.real(), id).await {
             // As in S3, the retry of an abort finds no upload.
             Err(error) if s.retry && !is_completed && Refusal::of(&error.code) == Refusal::NotFound => Ok(()),

@@ -217,3 +217,26 @@ fn what_a_client_has_left_goes_though_nodes_are_started_more_often() {
         assert!(!old.iter().any(|path| path.exists()));
     });
 }
+
+#[test]
+fn a_retried_completion_with_a_wrong_hash_is_refused_and_a_deleted_bucket_keeps_no_upload() {
+    let cluster = three_nodes(RegistryKind::Embedded);
+    play(async {
+        let client = client_of(&cluster);
+        client.create_bucket(BUCKET, "").await.unwrap();
+        let mut raw = connect(&cluster).await;
+        begin_everywhere(&cluster).await;
+        for index in [1, 2] {
+            raw.write(chunk(1, index)).await.unwrap();
+        }
+        let now_unix_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+        let op_id = ((now_unix_ms << 80) | (7 << 76) | (2 << 62) | 1).to_be_bytes().to_vec().into();
+        let retried = CompleteRequest { hash: vec![0; 32].into(), op_id, retry: true, ..complete(1) };
+        assert_refused(raw.complete(retried).await, &Code::ChecksumMismatch, "");
+
+        raw.write(chunk(2, 0)).await.unwrap();
+        assert!(!client.unfinished_uploads(BUCKET, "").await.unwrap().uploads.is_empty());
+        client.delete_bucket(BUCKET).await.unwrap();
+        assert!(client.unfinished_uploads(BUCKET, "").await.unwrap().uploads.is_empty());
+    });
+}

@@ -39,6 +39,11 @@ macro_rules! serve {
                 answer(self.admin.list_buckets(&open(request)?.1).await)
             }
 
+            async fn delete_bucket(&self, request: Request<v1::DeleteByName>) -> Result<Response<v1::Changed>, Status> {
+                let (request, context) = open(request)?;
+                answer(self.admin.delete_bucket(&context, request).await)
+            }
+
             async fn export_settings(&self, request: Request<v1::ExportSettingsRequest>) -> Result<Response<v1::ExportedSettings>, Status> {
                 let (request, context) = open(request)?;
                 answer(self.admin.export_settings(&context, request).await)
@@ -59,7 +64,6 @@ macro_rules! serve {
 
 serve! {
     put_bucket(message): v1::PutBucketRequest => v1::Changed;
-    delete_bucket(message): v1::DeleteByName => v1::Changed;
     create_key(message): v1::CreateKeyRequest => v1::CreateKeyResponse;
     import_key(message): v1::ImportKeyRequest => v1::CreateKeyResponse;
     list_keys(): v1::ListKeysRequest => v1::ListKeysResponse;

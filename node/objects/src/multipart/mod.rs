@@ -39,7 +39,7 @@ use crate::permits::{Permits, WritePermit};
 use crate::stream_writer::{NewBody, StreamWriter, StreamedPut, Trailer};
 use crate::usage::quota::{Growth, Step};
 use completer::Completer;
-use ledger::{Ledger, NewUpload, Slot, UploadFilter, no_such_upload};
+use ledger::{Ledger, NewUpload, UploadFilter, no_such_upload};
 
 pub use holdfast_core::resumable::PARTS_MAX;
 pub(crate) use id::parts_under;
@@ -359,15 +359,6 @@ impl Multipart {
             .open_uploads_of(bucket, UploadFilter { owner, omits_resumable: true, ..Default::default() })
             .try_filter(|upload| future::ready(upload.key.starts_with(prefix)));
         uploads.map_ok(visit).try_collect().await
-    }
-
-    /// Aborts the uploads of a bucket that was deleted, so that a new one of its name starts empty.
-    pub async fn abort_all(&self, context: &RequestContext, bucket: &BucketName) -> Result<(), Error> {
-        self.authorizer.check(context, bucket, "", &[Verb::Delete]).await?;
-        let abort = async |upload: OpenUpload| {
-            self.ledger.abort(self.ledger.load(&Slot::new(bucket, upload.id)).await?).await
-        };
-        self.ledger.open_uploads(bucket).try_for_each(abort).await
     }
 
     /// The worker that removes uploads without a new part for `expiry`, and whatever a crash has left.

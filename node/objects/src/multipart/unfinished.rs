@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, TryStreamExt as _, future};
+use futures_util::stream::BoxStream;
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, future, stream};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
 use holdfast_core::listing::Query;
 use holdfast_proto::v1;
 use node_backend::backend::Backend;
+use node_backend::deadline::soon;
 use node_backend::request::{check_not_reserved, invalid};
 use node_replication::{UPLOADS_LISTED_MAX, largest_uploads};
 use tokio::time::Instant;
@@ -18,6 +20,9 @@ use super::ledger::{Ledger, OpenUpload, Slot, UploadFilter};
 
 /// Multipart uploads whose parts are listed at a time.
 const LISTINGS: usize = 16;
+const ABORTS_AT_ONCE: usize = 8;
+/// A bucket's deletion waits this long for the uploads of a node that hangs, and then takes those of the quorums.
+const SLOWEST_NODE_WAIT: Duration = Duration::from_secs(2);
 
 /// Lists and aborts them, for a caller that was checked.
 pub(crate) struct UnfinishedUploads {
@@ -38,24 +43,73 @@ impl UnfinishedUploads {
         let (bucket, prefix) = (&BucketName::new(&request.bucket)?, request.prefix.clone());
         check_not_reserved(bucket)?;
         Query::new(bucket.clone(), &prefix, None, None, 1)?;
+        let multipart = self.multipart(bucket, move |upload| upload.key.starts_with(&prefix));
+        let multipart = multipart.take(UPLOADS_LISTED_MAX + 1).try_collect();
+        let (mut uploads, chunked): (Vec<_>, _) =
+            future::try_join(multipart, self.chunked(request, deadline)).await?;
+        uploads.extend(chunked.uploads);
+        Ok(largest_uploads(uploads, chunked.truncated))
+    }
+
+    /// The bucket's multipart uploads that `is_wanted` accepts, in the order of their ids.
+    pub(crate) fn multipart<'a>(
+        &'a self,
+        bucket: &'a BucketName,
+        is_wanted: impl Fn(&OpenUpload) -> bool + Send + 'a,
+    ) -> BoxStream<'a, Result<v1::UnfinishedUpload, Error>> {
+        self.ledger
+            .open_uploads(bucket)
+            .try_filter(move |upload| future::ready(is_wanted(upload)))
+            .map_ok(|upload| self.measure(bucket, upload))
+            .try_buffered(LISTINGS)
+            .boxed()
+    }
+
+    /// The largest chunked uploads.
+    pub(crate) async fn chunked(
+        &self,
+        request: v1::ListUploadsRequest,
+        deadline: Instant,
+    ) -> Result<v1::ListUploadsResponse, Error> {
         let reader = self.ledger.backend.usage().ok_or_else(|| {
             invalid(format!(
                 "listing uploads needs feature level {}: upgrade every node first",
                 FeatureLevel::USAGE
             ))
         })?;
-        let multipart = self
-            .ledger
-            .open_uploads(bucket)
-            .try_filter(|upload| future::ready(upload.key.starts_with(&prefix)))
-            .take(UPLOADS_LISTED_MAX + 1)
-            .map_ok(|upload| self.measure(bucket, upload))
-            .try_buffered(LISTINGS)
-            .boxed();
-        let (mut uploads, chunked): (Vec<_>, _) =
-            future::try_join(multipart.try_collect(), reader.uploads(request, deadline)).await?;
-        uploads.extend(chunked.uploads);
-        Ok(largest_uploads(uploads, chunked.truncated))
+        reader.uploads(request, deadline).await
+    }
+
+    pub(crate) async fn abort_all(&self, uploads: Vec<v1::UnfinishedUpload>) -> Result<(), Error> {
+        let aborts = stream::iter(uploads).map(|upload| async move { self.abort(&upload, soon()).await });
+        aborts.buffer_unordered(ABORTS_AT_ONCE).boxed().try_collect().await
+    }
+
+    /// Aborts the uploads of a deleted bucket, which would otherwise continue in the next one with its name. It also does so if
+    /// `deleted` found no bucket: an earlier attempt may have stopped here.
+    pub(crate) async fn end_with_bucket<T>(
+        &self,
+        bucket: &BucketName,
+        deleted: Result<T, Error>,
+    ) -> Result<T, Error> {
+        if deleted.as_ref().is_err_and(|error| error.code != Code::NotFound) {
+            return deleted;
+        }
+        let multipart =
+            self.multipart(bucket, |_| true).try_for_each_concurrent(ABORTS_AT_ONCE, |upload| async move {
+                self.abort(&upload, soon()).await
+            });
+        multipart.boxed().await?;
+        while self.ledger.backend.usage().is_some() {
+            let request = v1::ListUploadsRequest { bucket: bucket.to_string(), prefix: String::new() };
+            let listed = self.chunked(request, Instant::now() + SLOWEST_NODE_WAIT).await?;
+            let has_more = listed.truncated && !listed.uploads.is_empty();
+            self.abort_all(listed.uploads).await?;
+            if !has_more {
+                break;
+            }
+        }
+        deleted
     }
 
     /// The latest that an entry can have begun. A chunked upload tells only its last use.

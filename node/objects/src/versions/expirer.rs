@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, stream};
 use holdfast_core::condition::Condition;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{BucketName, ObjectName, Partition};
@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::reader::{Key, Reader};
 use super::schedule::Schedule;
+use super::upload_expiry::{UploadExpiry, UploadPosition};
 use super::{Position, of_bucket};
 use crate::multipart::UnfinishedUploads;
 
@@ -71,7 +72,7 @@ enum Mode<'a> {
     Delete(&'a Snapshot),
 }
 
-/// A key that changes more often than this is being written, and the background scan returns to it.
+/// A request fails at a key that changes more often than this. The background scan returns to it.
 const RACES_MAX: usize = 16;
 
 /// What one step finds due of a key.
@@ -86,14 +87,6 @@ struct Step {
     earliest_unix_ms: Option<u64>,
     /// The key has changed since it was read, so the step has not removed all that it found.
     is_outdated: bool,
-}
-
-/// The unfinished uploads that were due.
-#[derive(Default)]
-struct DueUploads {
-    found: Vec<Expired>,
-    /// A prefix with more uploads than a listing shows.
-    crowded_prefix: Option<String>,
 }
 
 /// The outcome of all steps on a key.
@@ -163,7 +156,7 @@ impl Expirer {
         }
     }
 
-    /// Answers `Versions.Expire`. Unfinished uploads come with the last page.
+    /// Answers `Versions.Expire`. Unfinished uploads come after the keys.
     pub(crate) async fn expire_page(
         &self,
         request: v1::ExpireRequest,
@@ -187,6 +180,15 @@ impl Expirer {
             policy,
             mode: if dry_run { Mode::DryRun(ahead_ms) } else { Mode::Delete(&settings) },
         };
+        let uploads_page = async |mut entries: Vec<Expired>, from| {
+            let (found, next) = pass.uploads(&name, &prefix).page(from).await?;
+            entries.extend(found);
+            let next_page_token = next.map(|next| next.to_token(&bucket, &prefix)).unwrap_or_default();
+            Ok(v1::ExpireResponse { entries, next_page_token })
+        };
+        if let Some(from) = UploadPosition::of_token(&bucket, &prefix, &page_token)? {
+            return uploads_page(Vec::new(), from).await;
+        }
         let from = (!page_token.is_empty())
             .then(|| Position::of_token(&bucket, &prefix, "", &page_token))
             .transpose()?;
@@ -204,10 +206,21 @@ impl Expirer {
             }
         };
         let (mut entries, mut next) = (Vec::new(), next_after.map(|after| Position { after, version: None }));
-        for key in &keys {
-            let named =
-                |error: Error| Error { message: format!("{}: {}", key.name, error.message).into(), ..error };
-            let step = pass.fresh_step(key, first).await.map_err(named)?;
+        for (index, key) in keys.iter().enumerate() {
+            let step = match pass.fresh_step(key, first).await {
+                Ok(step) => step,
+                // The page first reports what it has deleted, and the next one begins with this key.
+                Err(_) if !entries.is_empty() => {
+                    next = Some(Position { after: keys[index - 1].name.key.to_string(), version: None });
+                    break;
+                }
+                Err(error) => {
+                    return Err(Error {
+                        message: format!("{}: {}", key.name, error.message).into(),
+                        ..error
+                    });
+                }
+            };
             entries.extend(step.entries);
             if step.next.is_some() || entries.len() >= LIST_LIMIT_MAX || began.elapsed() >= PAGE_TIME {
                 let version = step.next.map(|number| VersionId::Numbered { epoch: 1, number });
@@ -215,19 +228,12 @@ impl Expirer {
                 break;
             }
         }
-        if next.is_none() {
-            let DueUploads { found, crowded_prefix } = pass.uploads(&name, &prefix).await?;
-            if let Some(crowded) = crowded_prefix {
-                return Err(invalid(format!(
-                    "there are over 1000 unfinished uploads under {bucket}/{crowded}, and only the largest were judged: give a longer prefix"
-                )));
+        match next {
+            Some(next) => {
+                Ok(v1::ExpireResponse { entries, next_page_token: next.to_token(&bucket, &prefix, "") })
             }
-            entries.extend(found);
+            None => uploads_page(entries, UploadPosition::FIRST).await,
         }
-        Ok(v1::ExpireResponse {
-            entries,
-            next_page_token: next.map(|next| next.to_token(&bucket, &prefix, "")).unwrap_or_default(),
-        })
     }
 
     async fn expire_bucket(
@@ -263,12 +269,15 @@ impl Expirer {
         if policy.rules().any(|rule| rule.uploads_after_ms.is_some())
             && reader.store.tends(of_bucket(bucket).partition())
         {
-            let settings = self.settings.read(soon()).await?;
-            expired += Pass { policy: &settings.policy(name).undo, mode: Mode::Delete(&settings), ..suggest }
-                .uploads(bucket, "")
-                .await?
-                .found
-                .len();
+            let mut next = Some(UploadPosition::FIRST);
+            while let Some(from @ UploadPosition::After(_)) = next {
+                let settings = self.settings.read(soon()).await?;
+                let pass =
+                    Pass { policy: &settings.policy(name).undo, mode: Mode::Delete(&settings), ..suggest };
+                let found;
+                (found, next) = pass.uploads(bucket, "").page(from).await?;
+                expired += found.len();
+            }
         }
         if expired > 0 {
             tracing::info!(%bucket, expired, "expired objects, versions or uploads");
@@ -340,12 +349,13 @@ impl Pass<'_> {
         let mut step = self.step(key, first).await?;
         for _ in 0..RACES_MAX {
             if !step.is_outdated {
-                break;
+                return Ok(step);
             }
-            let Some(key) = self.reader.key(&key.name, soon()).await? else { break };
+            let Some(key) = self.reader.key(&key.name, soon()).await? else { return Ok(step) };
             step = self.step(&key, first).await?;
         }
-        Ok(step)
+        let busy = Error::new(Code::Unavailable, "other writers keep changing this key: repeat the command");
+        if step.is_outdated { Err(busy) } else { Ok(step) }
     }
 
     /// Judges a key's versions from the number `first` on, and removes those that are due.
@@ -420,65 +430,14 @@ impl Pass<'_> {
         Ok(step)
     }
 
-    async fn uploads(&self, bucket: &BucketName, scope: &str) -> Result<DueUploads, Error> {
-        let mut due = DueUploads::default();
-        let rules = self.policy.rules().filter(|rule| rule.uploads_after_ms.is_some());
-        let narrowed = rules.filter_map(|rule| match &*rule.prefix {
-            prefix if prefix.starts_with(scope) => Some(prefix),
-            prefix => scope.starts_with(prefix).then_some(scope),
-        });
-        let mut covered: Option<&str> = None;
-        // A listing has only the largest uploads. So a wider prefix stands for those within it only if its listing was whole.
-        for prefix in BTreeSet::from_iter(narrowed) {
-            if covered.is_some_and(|wider| prefix.starts_with(wider)) {
-                continue;
-            }
-            match self.uploads_under(bucket, prefix, &mut due.found).await? {
-                true => covered = Some(prefix),
-                false => due.crowded_prefix = Some(prefix.to_owned()),
-            }
-        }
-        Ok(due)
-    }
-
-    /// Adds the due uploads under a prefix to `found`. Answers whether it has seen every upload there.
-    async fn uploads_under(
-        &self,
-        bucket: &BucketName,
-        prefix: &str,
-        found: &mut Vec<Expired>,
-    ) -> Result<bool, Error> {
-        let uploads = &UnfinishedUploads::new(self.backend.clone());
-        let clock = self.clock(&of_bucket(bucket));
-        let now_unix_ms = self.backend.clock(&of_bucket(bucket)).stamp_unix_ms;
-        let mut seen = BTreeSet::from_iter(found.iter().map(|it| (it.key.clone(), it.id.clone())));
-        loop {
-            let request = v1::ListUploadsRequest { bucket: bucket.to_string(), prefix: prefix.to_owned() };
-            let listed = uploads.list(request, soon()).await?;
-            let mut doomed = Vec::new();
-            for upload in listed.uploads {
-                let began_unix_ms = UnfinishedUploads::began_unix_ms(&upload, now_unix_ms);
-                let due =
-                    self.policy.upload_due(&upload.key, began_unix_ms).filter(|due| due.has_come(clock));
-                let Some(due) = due.filter(|_| seen.insert((upload.key.clone(), upload.id.clone()))) else {
-                    continue;
-                };
-                found.push(Expired {
-                    key: upload.key.clone(),
-                    kind: "upload".to_owned(),
-                    id: upload.id.clone(),
-                    size: upload.bytes,
-                    rule: due.rule.to_owned(),
-                });
-                doomed.extend(matches!(self.mode, Mode::Delete(_)).then_some(upload));
-            }
-            let has_progressed = !doomed.is_empty();
-            let aborts =
-                stream::iter(doomed).map(|upload| async move { uploads.abort(&upload, soon()).await });
-            aborts.buffer_unordered(KEYS_AT_ONCE).try_collect::<()>().await?;
-            if !(listed.truncated && has_progressed) {
-                return Ok(!listed.truncated);
-            }
+    fn uploads<'p>(&'p self, bucket: &'p BucketName, scope: &'p str) -> UploadExpiry<'p> {
+        UploadExpiry {
+            uploads: UnfinishedUploads::new(self.backend.clone()),
+            bucket,
+            scope,
+            policy: self.policy,
+            clock: self.clock(&of_bucket(bucket)),
+            dry_run: !matches!(self.mode, Mode::Delete(_)),
         }
     }
 

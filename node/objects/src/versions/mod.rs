@@ -8,6 +8,7 @@ mod reader;
 mod rewind;
 mod schedule;
 mod trace;
+mod upload_expiry;
 
 use std::sync::Arc;
 
