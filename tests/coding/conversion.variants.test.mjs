@@ -58,7 +58,9 @@ test("a conversion under overwrites reports no corruption", async (t) => {
   }
   isConverting = false;
   await writers;
-  for (const server of servers) assert.equal(await server.metric("store_integrity_errors_total"), 0, server.name);
+  for (const server of servers) {
+    assert.equal(await server.metric("store_integrity_errors_total"), 0, `${server.name}: ${server.program.stderr.match(/.*corrupt.*/g)}`);
+  }
   await written.assertReadable(servers[0], "after the conversions");
 });
 

@@ -356,18 +356,17 @@ impl BlobServer {
         {
             return Ok(Reply::Piece(piece_to_wire(&piece, &proof)));
         }
-        let mut read = self.blobs.files.read(&body, asked.index).await;
-        if self.blobs.files.has_shards() && matches!(read, Err(UploadError::Absent | UploadError::Damaged(_)))
-        {
-            if let Some(ProvedPiece { piece, proof }) = self.read_piece(&body, asked.index).await? {
-                return Ok(Reply::Piece(piece_to_wire(&piece, &proof)));
-            }
-            // A restored copy may have taken the shard's place meanwhile.
-            read = self.blobs.files.read(&body, asked.index).await;
+        let mut read = self.read_stored(&body, asked.index).await?;
+        // The file may have arrived with its record after that read. It is corrupt only if it is named before and after one.
+        let is_named = is_unread(&read) && self.blobs.names(&body).await;
+        if is_named {
+            read = self.read_stored(&body, asked.index).await?;
         }
         let chunk = match read {
-            Ok(chunk) => return Ok(Reply::ReadChunk(chunk_to_wire(chunk))),
-            Err(error @ (UploadError::Absent | UploadError::Damaged(_))) if self.blobs.names(&body).await => {
+            Ok(reply) => return Ok(reply),
+            Err(error @ (UploadError::Absent | UploadError::Damaged(_)))
+                if is_named && self.blobs.names(&body).await =>
+            {
                 self.blob_repair.on_damaged(body, asked.index, &error);
                 // Also where the file is missing: "not found" would say that the object is no more.
                 Err(UploadError::Damaged(asked.index))
@@ -383,6 +382,19 @@ impl BlobServer {
         let (bytes, hash) = chunk.map_err(|error| self.blobs.judged(error))?;
         let hash = hash.to_vec().into();
         Ok(Reply::ReadChunk(v1::ReadChunkResponse { proof: bytes::Bytes::new(), hash, body: bytes }))
+    }
+
+    /// Reads a chunk of the full copy, or else this replica's piece of it.
+    async fn read_stored(&self, body: &LargeBody, index: u64) -> Result<Result<Reply, UploadError>, Error> {
+        let mut read = self.blobs.files.read(body, index).await;
+        if self.blobs.files.has_shards() && is_unread(&read) {
+            if let Some(ProvedPiece { piece, proof }) = self.read_piece(body, index).await? {
+                return Ok(Ok(Reply::Piece(piece_to_wire(&piece, &proof))));
+            }
+            // A restored copy may have taken the shard's place meanwhile.
+            read = self.blobs.files.read(body, index).await;
+        }
+        Ok(read.map(|chunk| Reply::ReadChunk(chunk_to_wire(chunk))))
     }
 
     /// `None`: this replica has no intact piece of the chunk.
@@ -405,4 +417,8 @@ impl BlobServer {
 
 fn chunk_to_wire(chunk: Proved) -> v1::ReadChunkResponse {
     v1::ReadChunkResponse { proof: chunk.proof.concat().into(), hash: bytes::Bytes::new(), body: chunk.bytes }
+}
+
+fn is_unread<T>(read: &Result<T, UploadError>) -> bool {
+    matches!(read, Err(UploadError::Absent | UploadError::Damaged(_)))
 }

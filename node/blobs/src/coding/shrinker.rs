@@ -33,7 +33,8 @@ impl Shrinker<'_> {
         if !replica.covers(form) {
             // A conversion or a move asks for another file than the intact one, and restores that in its own time.
             let is_due = files.position.is_none() || replica.place().must_catch_up().is_empty();
-            if is_due {
+            // After an overwrite, the files of the former body no longer count as durable.
+            if is_due && blobs.names(body).await {
                 self.repair.on_damaged(body.clone(), 0, &UploadError::Absent);
             }
             return Ok(false);
