@@ -1,6 +1,7 @@
 //! Decodes a JPEG at a fraction of its size, which saves most of the time and memory of a thumbnail.
 
 use std::io::Cursor;
+use std::ops::Range;
 
 use holdfast_core::error::Error;
 use holdfast_core::image::Geometry;
@@ -15,6 +16,7 @@ use crate::kind::Kind;
 /// Encoders write about ten. Each costs a pass over the whole picture, however few bytes it has.
 const SCANS_MAX: usize = 64;
 const START_OF_SCAN: u8 = 0xda;
+const APP1: u8 = 0xe1;
 const END: &[u8] = &[0xff, 0xd9];
 
 type Decoder<'a> = zune_jpeg::JpegDecoder<Cursor<&'a [u8]>>;
@@ -29,7 +31,7 @@ pub(crate) fn header(source: &[u8]) -> Result<Header, Error> {
     Ok(Header {
         kind: Kind::Jpeg,
         size: (width as u32, height as u32),
-        orientation: orientation_in(decoder.exif().map(Vec::as_slice)),
+        orientation: orientation_in(first_exif(source).or(decoder.exif().map(Vec::as_slice))),
         has_alpha: false,
         tiles: TileCost::default(),
         extra_bytes: source.len(),
@@ -54,14 +56,30 @@ pub(crate) fn decode(source: &[u8], geometry: &Geometry) -> Result<Pixels, Error
     })
 }
 
+/// Browsers follow the first EXIF segment, and the decoder keeps the last.
+fn first_exif(source: &[u8]) -> Option<&[u8]> {
+    let mut candidates = segments(source).filter(|(marker, _)| *marker == APP1);
+    candidates.find_map(|(_, contents)| source.get(contents)?.strip_prefix(b"Exif\0\0"))
+}
+
+/// The marker and the contents of each segment, up to the header of the first scan. It ends early at damage.
+fn segments(source: &[u8]) -> impl Iterator<Item = (u8, Range<usize>)> {
+    let mut next = Some(2);
+    std::iter::from_fn(move || {
+        let mut at = next.take()?;
+        while source.get(at..)?.starts_with(&[0xff, 0xff]) {
+            at += 1;
+        }
+        let &[0xff, marker, high, low] = source.get(at..)?.first_chunk()? else { return None };
+        let end = at + 2 + usize::from(u16::from_be_bytes([high, low]));
+        next = (marker != START_OF_SCAN).then_some(end);
+        Some((marker, at + 4..end))
+    })
+}
+
 /// Where the first marker after the first scan is.
 fn scan_end(source: &[u8]) -> Option<usize> {
-    let (mut at, mut marker) = (2, 0);
-    while marker != START_OF_SCAN {
-        let &[0xff, next, high, low] = source.get(at..)?.first_chunk()? else { return None };
-        at += if next == 0xff { 1 } else { 2 + usize::from(u16::from_be_bytes([high, low])) };
-        marker = next;
-    }
+    let at = segments(source).find(|(marker, _)| *marker == START_OF_SCAN)?.1.end;
     // Within a scan, 0xff is followed by a zero or by a restart marker.
     Some(
         at + source

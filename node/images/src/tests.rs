@@ -41,6 +41,24 @@ fn a_result_has_its_sources_format_unless_another_is_asked_for() {
 }
 
 #[test]
+fn a_jpeg_is_turned_by_its_first_exif_segment() {
+    let exif = |orientation: u8| {
+        [
+            b"\xff\xe1\0\x22Exif\0\0MM\0\x2a\0\0\0\x08\0\x01\x01\x12\0\x03\0\0\0\x01\0",
+            &[orientation][..],
+            &[0; 6],
+        ]
+        .concat()
+    };
+    let [jpeg, ..] = files();
+    for (first, second, height) in [(6, 1, 72), (1, 6, 32)] {
+        let source = [&jpeg[..2], &exif(first), &exif(second), &jpeg[2..]].concat();
+        let resized = resize(&source, width(48).format(ImageFormat::Png)).unwrap();
+        assert_eq!(image::load_from_memory(&resized.bytes).unwrap().height(), height);
+    }
+}
+
+#[test]
 fn a_truncated_file_is_refused_at_every_scale() {
     for (at, file) in files().iter().enumerate() {
         for (percent, pixels) in
