@@ -30,6 +30,16 @@ test("a folder link's archive", async (t) => {
     assert.deepEqual(await links.download(`${url}nothing%20here/`), {});
   });
 
+  await t.test("is marked as made on Unix, without which Info-ZIP misreads names that are not ASCII", async () => {
+    const archive = Buffer.from(await (await fetch(`${url}?download`)).arrayBuffer());
+    const modes = new Set();
+    for (let at = archive.readUInt32LE(archive.length - 6); archive.readUInt32LE(at) === 0x02014b50; ) {
+      modes.add(`system ${archive[at + 5]}, mode ${archive.readUInt16LE(at + 40).toString(8)}`);
+      at += 46 + archive.readUInt16LE(at + 28) + archive.readUInt16LE(at + 30) + archive.readUInt16LE(at + 32);
+    }
+    assert.deepEqual([...modes].sort(), ["system 3, mode 100644", "system 3, mode 40755"]);
+  });
+
   await t.test("is an attachment with the folder's name, which no shared cache keeps", async () => {
     const headersOf = async (query) => (await fetch(url + query, { method: "HEAD" })).headers;
     const headers = await headersOf("?download");
