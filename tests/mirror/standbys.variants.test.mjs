@@ -81,8 +81,12 @@ test("settings that do not fit a full standby are a conflict, while objects and 
   for (const flag of ["--json", "--promote", "--overwrite"]) await mirror.exits(0, flag);
   const readAtStandby = async () => (await b.object("GET", FILE, { token: key.token })).status;
   assert.equal(await readAtStandby(), 200);
-  const fits = async (bucket) => (await b.cli.attempt("bucket", "set", bucket, await b.cli.file(rules(80)))).status === 0;
-  for (let number = 0; await fits(`filler-${number}`); number++) assert(number < 30);
+  const fits = async (bucket, count) => (await b.cli.attempt("bucket", "set", bucket, await b.cli.file(rules(count)))).status === 0;
+  let fillers = 0;
+  for (const count of [100, 10, 1]) while (await fits(`filler-${fillers}`, count)) assert(++fillers < 50);
+  // The standby never had these keys, so their revocations free nothing there.
+  const admin = new Admin({ endpoints: a.url, token: a.secrets.adminKey });
+  await forEachNumber(60, async (number) => admin.revokeKey((await admin.createKey({ name: `brief-${number}`, role: "admin" })).id), 60);
 
   await setBucket(a, "docs", rules(100));
   await a.cli.run("key", "revoke", key.id);

@@ -213,7 +213,11 @@ impl Merger<'_> {
 
     fn record_absence<K: Kind>(&mut self, entry: &Entry<K>) {
         let removed_unix_ms = self.export.removed.get(&entry.id).copied();
-        if let Some(unix_ms) = removed_unix_ms.or(entry.here.as_ref().map(|_| self.target.now_unix_ms)) {
+        // Removing an entry frees the room for this. The removal of any other can wait for the promotion.
+        let needs_room = entry.here.is_none() && !self.document.removed.contains_key(&entry.id);
+        if let Some(unix_ms) = removed_unix_ms.or(entry.here.as_ref().map(|_| self.target.now_unix_ms))
+            && (!needs_room || self.take_room(bookkeeping_bytes(&entry.id)).is_ok())
+        {
             remember_removal(self.document, entry.id.clone(), unix_ms);
         }
         // Without a base, a remembered removal would conflict with the next use of the name.
@@ -249,7 +253,7 @@ impl Merger<'_> {
         };
         new.check(&entry.name, entry.here.as_ref(), &around)?;
         if !entry.waits {
-            self.take_room(entry, &new)?;
+            self.take_room(growth_bytes(entry, &new))?;
             let stored_as =
                 side_of(&new).digest().filter(|digest| entry.there_side.digest() != Some(*digest));
             self.base.on_crossed(entry.id.clone(), entry.there_side, stored_as);
@@ -264,13 +268,8 @@ impl Merger<'_> {
         Ok(Item { restored: true, kept, changes, ..entry.item() })
     }
 
-    fn take_room<K: Kind>(&mut self, entry: &Entry<K>, new: &K) -> Result<(), &'static str> {
+    fn take_room(&mut self, growth_bytes: usize) -> Result<(), &'static str> {
         let Some(room_bytes) = &mut self.terms.room_bytes else { return Ok(()) };
-        let bytes = |entry: &K| serde_json::to_vec(entry).expect("it is text and numbers").len();
-        let growth_bytes = match &entry.here {
-            Some(old) => bytes(new).saturating_sub(bytes(old)),
-            None => bytes(new) + 2 * entry.id.len() + BASE_ENTRY_BYTES,
-        };
         *room_bytes = room_bytes
             .checked_sub(growth_bytes)
             .ok_or("the cluster's settings have no room for it: remove unused keys or rules there")?;
@@ -343,6 +342,20 @@ impl<K: Kind> Entry<K> {
             },
         }
     }
+}
+
+/// By how much the settings grow if `new` takes the place of the cluster's entry.
+fn growth_bytes<K: Kind>(entry: &Entry<K>, new: &K) -> usize {
+    let bytes = |entry: &K| serde_json::to_vec(entry).expect("it is text and numbers").len();
+    match &entry.here {
+        Some(old) => bytes(new).saturating_sub(bytes(old)),
+        None => bytes(new) + bookkeeping_bytes(&entry.id),
+    }
+}
+
+/// An upper bound for a new name in a table or among the removals, and for its record in the base.
+fn bookkeeping_bytes(id: &str) -> usize {
+    2 * id.len() + BASE_ENTRY_BYTES
 }
 
 /// Bases store the digest, so another formula would make every entry look changed.
