@@ -253,8 +253,13 @@ impl AdminApi {
         request: v1::DeleteByName,
     ) -> Result<v1::Changed, Error> {
         let editor = self.settings(context)?;
-        let bucket = BucketName::new(&request.name)?;
-        self.uploads.end_with_bucket(&bucket, editor.delete_bucket(request).await).await
+        let unfinished = self.uploads.list_all(&BucketName::new(&request.name)?).await?;
+        let deleted = editor.delete_bucket(request).await;
+        // If there is no such bucket, an earlier attempt may have stopped here.
+        if deleted.as_ref().err().is_none_or(|error| error.code == Code::NotFound) {
+            self.uploads.abort_listed(unfinished).await?;
+        }
+        deleted
     }
 
     /// Frees an unfinished upload, whoever began it.

@@ -221,14 +221,16 @@ impl<'a> Buckets<'a> {
         if self.editor.has_objects(bucket).await? {
             return Err(Error::new(Code::ConditionFailed(None), "the bucket is not empty"));
         }
+        let uploads = UnfinishedUploads::new(self.backend.clone());
+        let unfinished = uploads.list_all(bucket).await?;
         let remove = |document: &mut Document| match document.remove_bucket(bucket.as_str()) {
             None => Err(Error::new(Code::NotFound, "there is no such bucket")),
             Some(stored) if stored.config.is_empty() && stored.attributes.is_empty() => Ok(()),
             Some(_) => self.authorizer.check_editor(self.context),
         };
         let deleted = self.editor.change("delete bucket", bucket.as_str(), &self.request_id(), &remove).await;
-        let deleted = end_with_bucket(self.backend.clone(), bucket, deleted.map(drop)).await;
-        UnfinishedUploads::new(self.backend.clone()).end_with_bucket(bucket, deleted).await
+        end_with_bucket(self.backend.clone(), bucket, deleted.map(drop)).await?;
+        uploads.abort_listed(unfinished).await
     }
 
     /// A document on the bucket, from the cached settings. It is not authorized: CORS preflights have no caller.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
-use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, future, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, future, stream};
 use holdfast_core::error::{Code, Error};
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{BucketName, ObjectName, UploadId};
@@ -13,6 +13,7 @@ use holdfast_proto::v1;
 use node_backend::backend::Backend;
 use node_backend::deadline::soon;
 use node_backend::request::{check_not_reserved, invalid};
+use node_env::tasks;
 use node_replication::{UPLOADS_LISTED_MAX, largest_uploads};
 use tokio::time::Instant;
 
@@ -21,7 +22,7 @@ use super::ledger::{Ledger, OpenUpload, Slot, UploadFilter};
 /// Multipart uploads whose parts are listed at a time.
 const LISTINGS: usize = 16;
 const ABORTS_AT_ONCE: usize = 8;
-/// A bucket's deletion waits this long for the uploads of a node that hangs, and then takes those of the quorums.
+/// A bucket's deletion waits this long for the uploads of a node that hangs, and then takes those of the quorums, if they have answered.
 const SLOWEST_NODE_WAIT: Duration = Duration::from_secs(2);
 
 /// Lists and aborts them, for a caller that was checked.
@@ -85,31 +86,25 @@ impl UnfinishedUploads {
         aborts.buffer_unordered(ABORTS_AT_ONCE).boxed().try_collect().await
     }
 
-    /// Aborts the uploads of a deleted bucket, which would otherwise continue in the next one with its name. It also does so if
-    /// `deleted` found no bucket: an earlier attempt may have stopped here.
-    pub(crate) async fn end_with_bucket<T>(
-        &self,
-        bucket: &BucketName,
-        deleted: Result<T, Error>,
-    ) -> Result<T, Error> {
-        if deleted.as_ref().is_err_and(|error| error.code != Code::NotFound) {
-            return deleted;
-        }
-        let multipart =
-            self.multipart(bucket, |_| true).try_for_each_concurrent(ABORTS_AT_ONCE, |upload| async move {
-                self.abort(&upload, soon()).await
-            });
-        multipart.boxed().await?;
-        while self.ledger.backend.usage().is_some() {
+    /// Lists a bucket's uploads before its deletion, so that [`Self::abort_listed`] spares those of the next bucket with its name.
+    pub(crate) async fn list_all(&self, bucket: &BucketName) -> Result<Vec<v1::UnfinishedUpload>, Error> {
+        let mut uploads: Vec<_> = self.multipart(bucket, |_| true).try_collect().await?;
+        if self.ledger.backend.usage().is_some() {
             let request = v1::ListUploadsRequest { bucket: bucket.to_string(), prefix: String::new() };
-            let listed = self.chunked(request, Instant::now() + SLOWEST_NODE_WAIT).await?;
-            let has_more = listed.truncated && !listed.uploads.is_empty();
-            self.abort_all(listed.uploads).await?;
-            if !has_more {
-                break;
-            }
+            let chunked = match self.chunked(request.clone(), Instant::now() + SLOWEST_NODE_WAIT).await {
+                Ok(chunked) => chunked,
+                Err(_) => self.chunked(request, soon()).await?,
+            };
+            uploads.extend(chunked.uploads);
         }
-        deleted
+        Ok(uploads)
+    }
+
+    /// Aborts the uploads of a deleted bucket. It goes on if its caller hangs up.
+    pub(crate) async fn abort_listed(&self, uploads: Vec<v1::UnfinishedUpload>) -> Result<(), Error> {
+        let this = Self { ledger: self.ledger.clone() };
+        let aborted = tasks::spawn(async move { this.abort_all(uploads).await });
+        aborted.await.unwrap_or(Err(Error::new(Code::OutcomeUnknown, "the node is stopping")))
     }
 
     /// The latest that an entry can have begun. A chunked upload tells only its last use.
