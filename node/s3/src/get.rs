@@ -235,12 +235,14 @@ fn representation(call: &Call, object: &Object) -> S3Result<HeaderMap> {
     Ok(headers)
 }
 
-/// Whether no shared cache serves a response with this `Cache-Control` without asking again.
+/// Whether no cache serves a response with this `Cache-Control` without asking again.
 fn keeps_caches_out(value: &str) -> bool {
     let is_strict = |directive: &str| {
         ["no-cache", "no-store", "private"].iter().any(|it| it.eq_ignore_ascii_case(directive))
     };
-    value.split(',').map(str::trim).all(is_strict)
+    let mut directives = value.split(',').map(str::trim);
+    directives.clone().all(is_strict)
+        && directives.any(|directive| !directive.eq_ignore_ascii_case("private"))
 }
 
 fn outside(size: u64) -> s3s::S3Error {

@@ -120,13 +120,14 @@ test("habits", async (t) => {
     }
   });
 
-  await t.test("a presigned Cache-Control stays as asked only if it keeps shared caches out", async () => {
+  await t.test("a presigned Cache-Control stays as asked only if it keeps caches out", async () => {
     await answers(root.send("PUT", "/files/page", { headers: { "cache-control": "public, max-age=600" } }), "200");
     const served = async (value) => {
       const url = root.presign("GET", `/files/page?response-cache-control=${encodeURIComponent(value)}`);
       return (await answers(send("GET", url), "200")).headers["cache-control"];
     };
     for (const value of ["no-cache", "no-store", "private,no-cache"]) assert.equal(await served(value), value);
+    assert.equal(await served("private"), "private, no-cache", "a browser's heuristics would outlast the URL");
     for (const value of ["max-age=60", "public,max-age=60", "no-cache,max-age=60"]) {
       assert.deepEqual((await served(value)).match(/private|public|max-age=60/g).sort(), ["max-age=60", "private"]);
     }
