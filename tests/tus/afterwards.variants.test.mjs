@@ -41,7 +41,7 @@ test("a tus upload", async (t) => {
     const location = await sender.create("private", 8, { body: "mine" });
     await cli.run("bucket", "delete", "brief");
     await deployment.setBucket("brief", `public_read = true\n${USER_RULES}`);
-    await answers(sender.patch(location, 4, "more"), 404, /bucket was deleted/);
+    await answers(sender.patch(location, 4, "more"), 404, /aborted/);
     await deployment.assertAbsent(sender, "private");
   });
 
