@@ -89,6 +89,12 @@ impl Charge {
         self.change(|held| held.reserved = held.reserved.min(bytes));
     }
 
+    /// As [`Self::trim`], for a response that is yet to be encoded. What it uses now stays reserved, since encoding frees its
+    /// bodies before their copy is counted, and a waiting request would take their room.
+    pub fn trim_for_response(&self, bytes: usize) {
+        self.change(|held| held.reserved = held.reserved.min(bytes).max(held.used));
+    }
+
     /// Counts `bytes` until the request ends. Errors with `Overloaded` beyond the reservation and the account's share.
     pub fn add(&self, bytes: usize) -> Result<(), Error> {
         let mut held = self.held.lock();
@@ -221,6 +227,23 @@ mod tests {
         first.reserve(900).await.unwrap();
         assert_eq!(late.reserve(100).await.unwrap_err().code, Code::Overloaded);
         assert_eq!(began.elapsed(), 3 * MINUTE);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_keeps_the_room_of_its_bodies_while_it_is_encoded() {
+        let budget = budget(500);
+        let [answering, next] = [(); 2].map(|()| budget.charge(&caller(1)));
+        answering.reserve(100).await.unwrap();
+        let body = answering.take_in(vec![0; 160].into(), 0).unwrap();
+        let mut waiting = Box::pin(next.reserve(100));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        answering.trim_for_response(0);
+        drop(body);
+        let frame = answering.hold(vec![0; 165].into());
+        assert_eq!(budget.held_bytes(), 165);
+        drop((answering, frame));
+        waiting.await.unwrap();
+        assert_eq!(budget.held_bytes(), 100);
     }
 
     #[tokio::test]

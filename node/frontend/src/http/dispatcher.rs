@@ -108,7 +108,7 @@ impl Dispatcher {
         // A plain read has said what it holds. A stream keeps its chunks' room, and all else counts as it leaves.
         if response.extensions().get::<Arc<Charge>>().is_none() {
             if route != Route::Objects(Rpc::GetStream) || code != "OK" {
-                charge.trim(response.body().size_hint().lower() as usize);
+                charge.trim_for_response(response.body().size_hint().lower() as usize);
             }
             response.extensions_mut().insert(charge);
         }
