@@ -1,6 +1,7 @@
 // Past a limit, the commands on the trash, expiry and uploads finish their work, or say that they have not.
 
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -9,6 +10,7 @@ import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, forEachNumber, Server } from "../harness/server.mjs";
 import { answers } from "../s3/harness/objects.mjs";
+import { OK, rpc } from "../s3/harness/rpc.mjs";
 import { Wire } from "../s3/harness/wire.mjs";
 
 test("past a limit", async (t) => {
@@ -57,6 +59,17 @@ test("past a limit", async (t) => {
     await cli.run("bucket", "delete", "crowded");
     await configure("crowded", "");
     assert.deepEqual(await server.json("upload", "list", "crowded"), []);
+  });
+
+  await t.test("bucket delete refuses while it cannot list every chunked upload", async () => {
+    await configure("chunked", "");
+    const begin = (key) => rpc(server.url, "Chunks/Write", { bucket: "chunked", key, upload: randomBytes(16), body: "x" });
+    await forEachNumber(1001, (number) => answers(begin(`${number}`), OK));
+    assertFails(await cli.attempt("bucket", "delete", "chunked"), /over 1000 unfinished uploads: run `holdfast upload abort chunked --all`/, 4);
+    await cli.run("upload", "abort", "chunked/1", "--all");
+    await cli.run("bucket", "delete", "chunked");
+    await configure("chunked", "");
+    assert.deepEqual(await server.json("upload", "list", "chunked"), []);
   });
 
   await t.test("an abort that has not seen every upload fails", async () => {

@@ -87,6 +87,7 @@ impl UnfinishedUploads {
     }
 
     /// Lists a bucket's uploads before its deletion, so that [`Self::abort_listed`] spares those of the next bucket with its name.
+    /// Errors with `ConditionFailed` if it has more chunked ones than a listing holds.
     pub(crate) async fn list_all(&self, bucket: &BucketName) -> Result<Vec<v1::UnfinishedUpload>, Error> {
         let mut uploads: Vec<_> = self.multipart(bucket, |_| true).try_collect().await?;
         if self.ledger.backend.usage().is_some() {
@@ -95,6 +96,12 @@ impl UnfinishedUploads {
                 Ok(chunked) => chunked,
                 Err(_) => self.chunked(request, soon()).await?,
             };
+            if chunked.truncated {
+                let message = format!(
+                    "bucket {bucket} has over {UPLOADS_LISTED_MAX} unfinished uploads: run `holdfast upload abort {bucket} --all` first"
+                );
+                return Err(Error::owned(Code::ConditionFailed(None), message));
+            }
             uploads.extend(chunked.uploads);
         }
         Ok(uploads)
