@@ -217,19 +217,25 @@ test("with MinIO, which gives no evidence", async (t) => {
   });
 });
 
-test("a promotion does not apply the held delete of a file that the source has just restored", async (t) => {
+test("a promotion does not apply the held delete of a file or version that the source has just restored", async (t) => {
   const scope = Scope.of(t);
   const [a, b] = await startSites(scope);
-  await Promise.all([a.put("docs/restored", "x"), a.put("docs/deleted", "x")]);
+  await a.cli.run("bucket", "create", "kept", await a.cli.file("versioning = true"));
+  await Promise.all([a.put("docs/restored", "x"), a.put("docs/deleted", "x"), a.put("kept/k", "restored")]);
   await a.cli.run("backup", "nightly");
+  await a.put("kept/k", "purged");
   const mirror = new Mirror(scope, a, b);
   await mirror.pass();
   const follower = await mirror.follow("--max-deletes=0");
   await a.cli.run("rm", "-r", "docs/");
   await follower.until("it holds the deletes", async () => (await follower.metric("held_deletes", "docs")) === 2);
+  await a.cli.run("rm", "kept/k");
+  await a.cli.run("trash", "purge", "kept/k");
+  await follower.until("it holds the purge", async () => (await follower.metric("held_deletes", "kept")) === 2);
   // The pauses between comparisons double, and the next comparison would hide the fault.
   await sleep(17_000);
   await a.cli.run("restore", "nightly", "docs/restored");
+  await a.cli.run("restore", "nightly", "kept/k");
   for (const key of ["later-1", "later-2"]) {
     await a.put(`docs/${key}`, "x");
     await follower.until(`${key} has crossed`, async () => (await keysOf(b, "docs")).includes(key));
@@ -237,4 +243,6 @@ test("a promotion does not apply the held delete of a file that the source has j
   await follower.stop();
   await mirror.exits(0, "--promote", "--held-deletes=apply");
   assert.deepEqual(await keysOf(b, "docs"), ["later-1", "later-2", "restored"]);
+  const sizesAt = async (site) => (await site.json("versions", "list", "kept/k")).map((version) => version.size);
+  assert.deepEqual(await sizesAt(b), ["restored".length]);
 });

@@ -36,7 +36,7 @@ struct State {
     held: Vec<Held>,
     /// A delete was held since the last comparison began.
     has_held_lately: bool,
-    /// The pages may have a delete that was held before that. Pages with only releases do not count, or those would never end.
+    /// The pages may have a delete that was held before that. Pages with only closing entries do not count, or those would never end.
     has_held_before: bool,
     /// The losses without evidence that the last verdict has allowed, and that are yet to be made.
     allowed: Losses,
@@ -176,29 +176,23 @@ impl Guard {
         self.save().await.map(|()| true)
     }
 
-    /// Records the deletes among these steps for a promotion.
+    /// Records the deletes among these steps for a promotion. They replace the key's earlier ones, whose versions the source may
+    /// have restored.
     pub(crate) async fn hold(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<()> {
-        let held = |old, leaves_marker| Held { key: key.to_owned(), copy: Held::copy_id(old), leaves_marker };
-        let deletes = Vec::from_iter(steps.iter().filter_map(|step| match sides.effect(*step) {
-            Effect::Removes { old } => Some(held(old, false)),
-            Effect::Overwrites { old, new } if new.is_marker() => Some(held(old, true)),
+        let deletes = steps.iter().filter_map(|step| match sides.effect(*step) {
+            Effect::Removes { old } => Some((old, false)),
+            Effect::Overwrites { old, new } if new.is_marker() => Some((old, true)),
             _ => None,
-        }));
-        self.state.lock().has_held_lately |= !deletes.is_empty();
-        self.append(deletes).await
-    }
-
-    /// Cancels any held deletes of a key that is equal at both sides now, as after a restore at the source.
-    pub(crate) async fn release(&self, key: &str) -> Result<()> {
-        let may_be_held = {
-            let state = self.state.lock();
-            state.has_held_before || state.has_held_lately
-        };
-        if may_be_held { self.append(vec![Held::release(key)]).await } else { Ok(()) }
-    }
-
-    async fn append(&self, entries: Vec<Held>) -> Result<()> {
-        self.state.lock().held.extend(entries);
+        });
+        let (deletes, closing) = Held::group(key, deletes);
+        let may_be_restored = !sides.source.is_empty() && !sides.target.is_empty();
+        {
+            let mut state = self.state.lock();
+            let may_be_held = state.has_held_before || state.has_held_lately;
+            state.has_held_lately |= !deletes.is_empty();
+            state.held.extend(deletes);
+            state.held.extend((may_be_held && may_be_restored).then_some(closing));
+        }
         let is_page_full = self.state.lock().held.len() >= PAGE_ENTRIES_MAX;
         if is_page_full { self.save().await } else { Ok(()) }
     }

@@ -187,14 +187,15 @@ impl Syncer {
             if !self.take(attempt, guarded, versions).await? {
                 return Ok(None);
             }
-            if !is_dry_run && !sides.source.is_empty() && !sides.target.is_empty() {
-                self.guard.release(key).await?;
+            if !is_dry_run {
+                self.guard.hold(key, sides, &[]).await?;
             }
             return Ok(Some(done));
         }
-        // No visitor reaches a pruned release, so a promotion need not ask about it.
-        if !is_dry_run && weighed.losses.budgeted > 0 {
-            self.guard.hold(key, sides, guarded).await?;
+        if !is_dry_run {
+            // No visitor reaches a pruned release, so a promotion need not ask about it.
+            let asked_about = if weighed.losses.budgeted > 0 { guarded } else { &[] };
+            self.guard.hold(key, sides, asked_about).await?;
         }
         Ok(Some(Outcome::Held(weighed.losses)))
     }

@@ -83,8 +83,11 @@ pub(crate) struct Holds {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Held {
     pub(crate) key: String,
-    /// The target's version, by [`Held::copy_id`]. Empty: the key was equal at both sides, which cancels its earlier entries.
+    /// The target's version, by [`Held::copy_id`]. Empty: the entry closes its group, and cancels the key's earlier groups.
     pub(crate) copy: String,
+    /// Names the deletes of the key that were held together.
+    #[serde(default)]
+    pub(crate) group: String,
     /// A delete marker has taken its place, as it does while versioning is suspended.
     pub(crate) leaves_marker: bool,
 }
@@ -235,21 +238,29 @@ impl Ledger<'_> {
 }
 
 impl Held {
-    /// The entry that cancels the earlier ones of a key.
-    pub(crate) fn release(key: &str) -> Self {
-        Self { key: key.to_owned(), copy: String::new(), leaves_marker: false }
+    /// The entries for the held deletes of a key, each with whether it leaves a marker, and the entry that closes them. That one
+    /// is stored last, so that a crash between two pages cancels no delete that is still held.
+    pub(crate) fn group<'a>(key: &str, deletes: impl Iterator<Item = (&'a Item, bool)>) -> (Vec<Self>, Self) {
+        let deletes = Vec::from_iter(deletes.map(|(old, leaves_marker)| (Self::copy_id(old), leaves_marker)));
+        let group = short_hash(&serde_json::json!(deletes));
+        let entry =
+            |(copy, leaves_marker)| Self { key: key.to_owned(), copy, group: group.clone(), leaves_marker };
+        (deletes.into_iter().map(entry).collect(), entry((String::new(), false)))
     }
 
-    pub(crate) fn is_release(&self) -> bool {
+    pub(crate) fn is_closing(&self) -> bool {
         self.copy.is_empty()
     }
 
     /// Tells a version from a later write with the same id.
     pub(crate) fn copy_id(copy: &Item) -> String {
         let origin = copy.head.headers.get(crate::item::ORIGIN);
-        let text = serde_json::json!([copy.handle, copy.blake3, copy.modified_unix_ms, origin]).to_string();
-        blake3::hash(text.as_bytes()).to_hex()[..16].to_owned()
+        short_hash(&serde_json::json!([copy.handle, copy.blake3, copy.modified_unix_ms, origin]))
     }
+}
+
+fn short_hash(value: &serde_json::Value) -> String {
+    blake3::hash(value.to_string().as_bytes()).to_hex()[..16].to_owned()
 }
 
 impl Past {

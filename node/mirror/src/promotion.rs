@@ -441,11 +441,14 @@ impl Promotion<'_> {
         let mut seen = BTreeSet::new();
         let mut count = 0;
         let pages = ledger.read::<Holds>().await?.held;
-        let releases = last_releases(ledger, pages.clone()).await?;
+        let closed = last_closed(ledger, pages.clone()).await?;
         for number in pages {
             let mut keys = BTreeMap::<_, Vec<_>>::new();
             for (index, held) in ledger.read_page::<Vec<Held>>(number).await?.into_iter().enumerate() {
-                if releases.get(&held.key).is_some_and(|release| (number, index) <= *release) {
+                let is_cancelled = closed
+                    .get(&held.key)
+                    .is_some_and(|last| (number, index) < last.position && held.group != last.group);
+                if is_cancelled || held.is_closing() {
                     continue;
                 }
                 if seen.insert(*blake3::hash([&*held.copy, &held.key].concat().as_bytes()).as_bytes()) {
@@ -499,17 +502,24 @@ impl Promotion<'_> {
     }
 }
 
-/// By key, the page and the index of its last [release](Held::release).
-async fn last_releases(ledger: Ledger<'_>, pages: Range<u64>) -> Result<BTreeMap<String, (u64, usize)>> {
-    let mut releases = BTreeMap::new();
+/// The entry that closes a [group](Held::group) of held deletes.
+struct Closed {
+    /// Its page, and its index there.
+    position: (u64, usize),
+    group: String,
+}
+
+/// The last closed group of each key.
+async fn last_closed(ledger: Ledger<'_>, pages: Range<u64>) -> Result<BTreeMap<String, Closed>> {
+    let mut closed = BTreeMap::new();
     for number in pages {
         for (index, held) in ledger.read_page::<Vec<Held>>(number).await?.into_iter().enumerate() {
-            if held.is_release() {
-                releases.insert(held.key, (number, index));
+            if held.is_closing() {
+                closed.insert(held.key, Closed { position: (number, index), group: held.group });
             }
         }
     }
-    Ok(releases)
+    Ok(closed)
 }
 
 /// The settings that a promotion sends: those of a cluster, or what the mirror has read at an S3 store.
