@@ -234,13 +234,13 @@ mod tests {
         let budget = budget(500);
         let [answering, next] = [(); 2].map(|()| budget.charge(&caller(1)));
         answering.reserve(100).await.unwrap();
-        let body = answering.take_in(vec![0; 160].into(), 0).unwrap();
+        let body = answering.take_in(vec![0; 250].into(), 0).unwrap();
         let mut waiting = Box::pin(next.reserve(100));
         assert!(waiting.as_mut().now_or_never().is_none());
         answering.trim_for_response(0);
         drop(body);
-        let frame = answering.hold(vec![0; 165].into());
-        assert_eq!(budget.held_bytes(), 165);
+        let frame = answering.hold(vec![0; 255].into());
+        assert_eq!(budget.held_bytes(), 255);
         drop((answering, frame));
         waiting.await.unwrap();
         assert_eq!(budget.held_bytes(), 100);
