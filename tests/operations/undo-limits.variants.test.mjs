@@ -65,6 +65,9 @@ test("past a limit", async (t) => {
     await configure("chunked", "");
     const begin = (key) => rpc(server.url, "Chunks/Write", { bucket: "chunked", key, upload: randomBytes(16), body: "x" });
     await forEachNumber(1001, (number) => answers(begin(`${number}`), OK));
+    await server.put("chunked/kept", "x");
+    assertFails(await cli.attempt("bucket", "delete", "chunked"), /bucket chunked is not empty/, 2);
+    await answers(wire.send("DELETE", "/chunked/kept"), "204");
     assertFails(await cli.attempt("bucket", "delete", "chunked"), /over 1000 unfinished uploads: run `holdfast upload abort chunked --all`/, 4);
     await cli.run("upload", "abort", "chunked/1", "--all");
     await cli.run("bucket", "delete", "chunked");

@@ -111,17 +111,23 @@ impl<'a> SettingsEditor<'a> {
         &self,
         v1::DeleteByName { request_id, name }: v1::DeleteByName,
     ) -> Result<v1::Changed, Error> {
-        if self.has_objects(&BucketName::new(&name)?).await? {
-            return Err(invalid(format!(
-                "bucket {name} is not empty: delete its objects, and purge any old versions, first"
-            )));
-        }
+        self.check_bucket_is_empty(&BucketName::new(&name)?).await?;
         let changed = self
             .change("delete bucket", &name, &request_id, &|document| {
                 removed(document.remove_bucket(&name), "bucket")
             })
             .await;
         end_with_bucket(self.backend.clone(), &BucketName::new(&name)?, changed).await
+    }
+
+    /// Errors if the bucket has objects or old versions, which prevent its deletion.
+    pub async fn check_bucket_is_empty(&self, bucket: &BucketName) -> Result<(), Error> {
+        if self.has_objects(bucket).await? {
+            return Err(invalid(format!(
+                "bucket {bucket} is not empty: delete its objects, and purge any old versions, first"
+            )));
+        }
+        Ok(())
     }
 
     /// Creates an access key.

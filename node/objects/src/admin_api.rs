@@ -253,7 +253,13 @@ impl AdminApi {
         request: v1::DeleteByName,
     ) -> Result<v1::Changed, Error> {
         let editor = self.settings(context)?;
-        let unfinished = self.uploads.list_all(&BucketName::new(&request.name)?).await?;
+        let bucket = BucketName::new(&request.name)?;
+        let unfinished = self.uploads.list_all(&bucket).await;
+        if unfinished.is_err() {
+            // This refusal advises aborting the uploads, which is in vain while the bucket has objects.
+            editor.check_bucket_is_empty(&bucket).await?;
+        }
+        let unfinished = unfinished?;
         let deleted = editor.delete_bucket(request).await;
         // If there is no such bucket, an earlier attempt may have stopped here.
         if deleted.as_ref().err().is_none_or(|error| error.code == Code::NotFound) {
