@@ -13,11 +13,13 @@ use crate::scale;
 use crate::scene::{BUCKET, three_nodes};
 
 const MIB: u64 = 1 << 20;
+/// For each started GiB. On a busy machine some chunks are hedged, and their number grows with the file.
 const SENT_AGAIN_MIB_MAX: f64 = 32.0;
 const WASM_MIB_MAX: f64 = 16.0;
 const HEAP_MIB_MAX: f64 = 64.0;
-/// Of the tab's process while it sends. While it fetches, Chromium lets 200 MiB of its own come together.
-const RESIDENT_MIB_MAX: f64 = 96.0;
+/// The growth of the tab's process while it sends. Chromium collects garbage at about 100 MiB, which a file of 1.5 GiB
+/// reaches. While the tab fetches, Chromium's own buffers take 200 MiB.
+const RESIDENT_MIB_MAX: f64 = 128.0;
 
 #[test]
 fn a_crashed_tab_goes_on_where_it_was() {
@@ -71,7 +73,7 @@ fn run(key: &str, size: u64, rounds: u32, crashes: u32) {
     if crashes > 0 {
         println!("the tab was killed at {:.0} % at the latest", told["killedAtPercent"].as_f64().unwrap());
     }
-    assert!(again <= SENT_AGAIN_MIB_MAX);
+    assert!(again <= SENT_AGAIN_MIB_MAX * size.div_ceil(1024 * MIB) as f64);
     assert!(wasm > 0.0 && wasm <= WASM_MIB_MAX);
     assert!(told["workerHeapMiB"].as_f64().unwrap() > 0.0, "the worker's heap was not seen");
     assert!(heap <= HEAP_MIB_MAX);
