@@ -37,7 +37,7 @@ const NO_VERBS: [&str; 9] = [
     "thumbnail_options",
 ];
 /// Probes and steps of a rotation, which no caller's token reaches; helpers of the editor; and S3's form of `HookApi::put`.
-const NO_COMMANDS: [&str; 8] = [
+const NO_COMMANDS: [&str; 9] = [
     "reaches_quorums",
     "may_stop",
     "adopt_first_key",
@@ -45,6 +45,7 @@ const NO_COMMANDS: [&str; 8] = [
     "change",
     "write",
     "has_objects",
+    "check_bucket_is_empty",
     "set_filters",
 ];
 /// Users write to the model's buckets, which a website forbids. `actors::site` has its workload and its oracle.
