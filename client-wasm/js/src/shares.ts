@@ -1,4 +1,4 @@
-/** The Shares service. A repeated request does no harm, so they are hedged and retried like reads. */
+/** The Shares service. A retry finds what its first attempt did, so requests are retried like reads. */
 
 import type { Client } from "./client.js";
 import { secondsOf } from "./duration.js";
@@ -12,8 +12,8 @@ import { check, shown, text } from "./words.js";
 
 /** The nodes' limit: ten years. */
 const EXPIRES_DAYS_MAX = 3_653;
-/** Delays hedging: of two requests that revoke one link, the second finds none. */
-const REVOKE_WORK_MS = 1_500;
+/** Delays hedging: two concurrent requests would each create a link, and of two that revoke one, the second finds none. */
+const CHANGE_WORK_MS = 1_500;
 
 export async function createShare(client: Client, urls: ObjectUrls, object: ObjectRef, options: ShareOptions, limits: Limits): Promise<IssuedShareLink> {
   const { expiresIn, version: given, ...rest } = options;
@@ -60,7 +60,7 @@ export async function revokeShare(client: Client, bucket: string, id: string, li
 
 function call(client: Client, bucket: string, key: string, method: string, fields: readonly Field[], limits: Limits): Promise<Message> {
   const request = encode(fields);
-  const workMs = method === "Revoke" ? REVOKE_WORK_MS : 0;
+  const workMs = method.startsWith("List") ? 0 : CHANGE_WORK_MS;
   return run(client, { path: `holdfast.v1.Shares/${method}`, bucket, key, workMs, encode: () => request, read: (message) => new Message(message) }, limits);
 }
 

@@ -1,6 +1,7 @@
 // Signed links, share links, public pictures and issuers, through the package.
 
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Admin } from "../../../client-wasm/js/dist/admin.js";
 import { Issuer } from "../../harness/issuer.mjs";
@@ -17,6 +18,30 @@ export async function signedLinks({ cluster }) {
   const later = await store.put(key, "the later content");
   for (const url of [pinned, edited(pinned, { version: null }), edited(pinned, { version: later.version })]) {
     assert([401, 403, 404].includes(await statusOf(url)), `${url} gave the later content`);
+  }
+}
+
+/** Two nodes that work on one request at the same time would each make a link. */
+export async function slowCreationIsNotHedged({ cluster }) {
+  const key = "users/hal/a.txt";
+  await cluster.store("hal").put(key, "text");
+  const creations = {
+    file: (shares) => shares.create(key),
+    folder: (shares) => shares.createFolder("users/hal/"),
+    resized: (shares) => shares.createFolder("users/hal/", { width: 80 }),
+  };
+  for (const [kind, create] of Object.entries(creations)) {
+    let requests = 0;
+    let requestsInFirstSecond;
+    const delayFirstCreation = async (url, init) => {
+      if (String(url).includes(".Shares/Create") && ++requests === 1) {
+        await sleep(1_000);
+        requestsInFirstSecond = requests;
+      }
+      return fetch(url, init);
+    };
+    await create(cluster.store("hal", { fetch: delayFirstCreation }).shares);
+    assert.equal(requestsInFirstSecond, 1, kind);
   }
 }
 
