@@ -11,7 +11,7 @@ import { assertPlanted, attempt, KEY, plant, putInParts, readable, s3, secret, w
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB, Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
-import { uploadFiles } from "../harness/upload-files.mjs";
+import { untilInBins, uploadFiles } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { noise, sharp } from "../images/pictures.mjs";
 import { destroy, filesOf, startCoded, storedBytes, Written } from "./cluster.mjs";
@@ -47,6 +47,8 @@ test("an encrypted cluster of 4+2 serves every feature without two of its disks"
   assert.equal(filesOf(servers).copies, 0);
   assert.deepEqual(readable(server.folder), []);
 
+  // A replica that accepts a record only after the loss would restore a full copy of its object.
+  await Promise.all(servers.map(({ folder }) => untilInBins(folder, uploadFiles)));
   await Promise.all(servers.slice(4).map(destroy));
   await written.assertReadable(server, "without two disks");
   await assertPlanted(server);
