@@ -87,7 +87,7 @@ impl dyn Backend {
         self.some_rows(prefix, after, LIST_LIMIT_MAX, deadline).await
     }
 
-    /// As [`Self::rows`], with at most `limit` rows.
+    /// As `rows`, with at most `limit` rows.
     pub async fn some_rows(
         &self,
         prefix: &str,

@@ -21,7 +21,7 @@ impl<'a> LocalCopy<'a> {
         Self { backend, name, upload, has_failed: AtomicBool::new(false) }
     }
 
-    /// See [`node_backend::operations::Extensions::copy_chunk`].
+    /// See [`node_backend::backend::Backend::copy_chunk`].
     pub(crate) async fn chunk(&self, from: (&LargeBody, u64), index: u64) -> Option<Hash> {
         if self.has_failed.load(Relaxed) {
             return None;
