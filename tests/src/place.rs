@@ -105,11 +105,11 @@ pub fn git_paths(command: &str, arguments: &[&str]) -> io::Result<Vec<String>> {
     Ok(String::from_utf8_lossy(&output.stdout).split_terminator('\0').map(str::to_owned).collect())
 }
 
-/// `target/debug` or `target/release`: tests run from `deps` below it, programs from it.
+/// `target/debug` or `target/release`. Programs run from it, and tests from `build/PACKAGE/HASH/out` below it.
 fn profile_folder() -> io::Result<PathBuf> {
     let program = env::current_exe()?;
     let folder = program.parent().ok_or_else(|| io::Error::other("this program has no folder"))?;
-    let folder =
-        if folder.file_name().is_some_and(|name| name == "deps") { folder.parent() } else { Some(folder) };
+    let depth = if folder.ends_with("out") { 4 } else { 0 };
+    let folder = folder.ancestors().nth(depth);
     folder.map(Path::to_owned).ok_or_else(|| io::Error::other("cannot tell the build folder"))
 }
