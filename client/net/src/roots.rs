@@ -63,6 +63,10 @@ impl Roots {
             );
         }
         let roots = Arc::new(roots);
+        #[expect(
+            deprecated,
+            reason = "the provider with post-quantum key exchange, aws-lc, is a large C build"
+        )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut config = ClientConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()

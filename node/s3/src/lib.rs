@@ -123,6 +123,11 @@ impl S3Port {
         let backend = Backend { api, metrics, options: Arc::new(options.clone()) };
         let (mut config, mut builder) = (S3Config::default(), S3ServiceBuilder::new(backend.clone()));
         config.xml_max_body_size = DOCUMENT_BYTES_MAX;
+        // Signatures and guards go by the subresource, so the parameter `x-id` must not choose another call.
+        config.operation_id_routing = false;
+        // The intake limits and measures bodies.
+        config.put_object_max_size = None;
+        config.normalize_content_length = false;
         builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
         builder.set_host(addressing.clone());
         builder.set_validation(addressing.clone());

@@ -21,6 +21,7 @@ pub use outbound::{Outbound, pause_until};
 pub use peer::{PeerTls, PeerTlsMode};
 pub use poster::Poster;
 
+#[expect(deprecated, reason = "the provider with post-quantum key exchange, aws-lc, is a large C build")]
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

@@ -300,7 +300,7 @@ fn children(xml: &str) -> Result<Vec<Child<'_>>, String> {
             Event::Empty(tag) => tag,
             _ => continue,
         };
-        let name = String::from_utf8_lossy(tag.local_name().as_ref()).into_owned();
+        let name = tag.local_name().as_ref().to_owned();
         children
             .push(Child { name, xml: xml.get(start..reader.buffer_position() as usize).unwrap_or_default() });
     }

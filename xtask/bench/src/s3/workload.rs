@@ -138,7 +138,7 @@ impl Workload {
         etags.sort();
         let etags = etags.iter().map(|(_, etag)| &**etag);
         let complete = first.complete_multipart_upload(credentials, key, created.upload_id(), etags);
-        let completed = post(signed(&complete)?, complete.body()).await?;
+        let completed = post(signed(&complete)?, complete.body()?).await?;
         if completed.contains("<Error>") { Err(completed.into()) } else { Ok(()) }
     }
 }

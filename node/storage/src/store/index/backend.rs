@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 use node_env::{Disk, DiskFile};
 use parking_lot::{Mutex, RwLock};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::at_once;
 use super::sums::{BLOCK_BYTES, Sums, is_unreadable};
@@ -301,11 +301,11 @@ impl fmt::Debug for Backend {
 }
 
 impl StorageBackend for Backend {
-    fn len(&self) -> io::Result<u64> {
-        self.file.len()
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.file.len()?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if at_once::is_wanted() {
             return if self.read_at_once(offset, out) { Ok(()) } else { at_once::give_up() };
         }
@@ -318,7 +318,7 @@ impl StorageBackend for Backend {
                     out.copy_from_slice(there);
                     Ok(())
                 }
-                None => self.file.read_at(offset, out),
+                None => Ok(self.file.read_at(offset, out)?),
             };
         }
         let is_damaged = if skip == 0 && out.len().is_multiple_of(BLOCK_BYTES) {
@@ -342,17 +342,17 @@ impl StorageBackend for Backend {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         // Sums of blocks that are cut stay: whoever writes there again gives them new ones.
         let state = &mut *self.state.write();
         if state.is_sealed {
-            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+            return Err(BackendError::Io(io::ErrorKind::ReadOnlyFilesystem.into()));
         }
         state.seen.get_mut().forget(len.div_ceil(BLOCK_BYTES as u64), usize::MAX);
-        self.file.set_len(len)
+        Ok(self.file.set_len(len)?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         // Readers are not held up by the syncs. There is only one writer, who waits for this.
         let sums = {
             let state = self.state.read();
@@ -378,13 +378,13 @@ impl StorageBackend for Backend {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         if IS_READER.get() || self.state.read().is_sealed {
-            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+            return Err(BackendError::Io(io::ErrorKind::ReadOnlyFilesystem.into()));
         }
         let (first, skip) = block_of(offset);
         if first > 0 {
-            return self.write_blocks(&self.state.read(), offset, data);
+            return Ok(self.write_blocks(&self.state.read(), offset, data)?);
         }
         let state = &mut *self.state.write();
         let (within, behind) = data.split_at(data.len().min(BLOCK_BYTES - skip));
@@ -393,7 +393,10 @@ impl StorageBackend for Backend {
         state.first[skip..skip + within.len()].copy_from_slice(within);
         state.first_waits = true;
         state.sums.set_first(&state.first);
-        if behind.is_empty() { Ok(()) } else { self.write_blocks(state, BLOCK_BYTES as u64, behind) }
+        if !behind.is_empty() {
+            self.write_blocks(state, BLOCK_BYTES as u64, behind)?;
+        }
+        Ok(())
     }
 }
 

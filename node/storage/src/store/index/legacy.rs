@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use redb::{
-    ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _, StorageError, TableDefinition, TableError,
-    WriteTransaction,
+    ReadOnlyTable, ReadTransaction, ReadableTable as _, ReadableTableMetadata as _, StorageError,
+    TableDefinition, TableError, WriteTransaction,
 };
 
 use super::backend::with_pages_read;

@@ -57,7 +57,7 @@ pub(in crate::store) fn follow(
 ) -> Result<(), StorageError> {
     while let Some(first) = changes.first() {
         let (after, Some(mut held)) = range_below(rows, Bound::Excluded(first.key))? else { break };
-        let until = rows.range::<&[u8]>((Bound::Excluded(&after[..]), Bound::Unbounded))?.next();
+        let until = rows.range((Bound::Excluded(&after[..]), Bound::Unbounded))?.next();
         let until = until.transpose()?.map(|(bound, _)| bound.value().to_vec());
         let is_within = |change: &Change<'_>| until.as_deref().is_none_or(|until| change.key <= until);
         let within;
@@ -93,7 +93,7 @@ pub(in crate::store) fn count_on(
 
 /// The last range that begins below a key: its bound, and what it holds if that is counted.
 fn range_below(rows: &Rows<'_>, key: Bound<&[u8]>) -> Result<(Bytes, Option<Held>), StorageError> {
-    match rows.range::<&[u8]>((Bound::Unbounded, key))?.next_back().transpose()? {
+    match rows.range((Bound::Unbounded, key))?.next_back().transpose()? {
         Some((after, value)) => Ok((Bytes::copy_from_slice(after.value()), decode(value.value())?)),
         None => Ok((Bytes::new(), None)),
     }
@@ -115,7 +115,7 @@ fn count(
     let (mut open, mut counted) = (Vec::new(), 0);
     let first = after.clone();
     let bounds = (Bound::Excluded(&first[..]), until.map_or(Bound::Unbounded, Bound::Included));
-    for row in heads.range::<&[u8]>(bounds)? {
+    for row in heads.range(bounds)? {
         let (key, head) = row?;
         let (key, Some(ballot)) = (key.value(), format::says_ballot(location::split(head.value()).1)) else {
             continue;
@@ -193,7 +193,7 @@ pub(in crate::store) fn stored_page(
 ) -> Result<RangePage, StorageError> {
     // Where there is no such row: nothing is counted, or its range has become part of one that was told before.
     let mut ranges = vec![Summary { after: Bytes::copy_from_slice(from), digest: None }];
-    for row in rows.map(|rows| rows.range::<&[u8]>(from..)).transpose()?.into_iter().flatten() {
+    for row in rows.map(|rows| rows.range(from..)).transpose()?.into_iter().flatten() {
         let (after, value) = row?;
         let after = Bytes::copy_from_slice(after.value());
         if ranges.len() == PAGE_RANGES_MAX.get() {

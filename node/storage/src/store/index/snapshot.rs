@@ -10,7 +10,7 @@ use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::record::Record;
 use holdfast_core::sometimes;
 use holdfast_core::term::Ballot;
-use redb::{ReadOnlyTable, ReadTransaction, StorageError, TableDefinition, TableError};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable as _, StorageError, TableDefinition, TableError};
 
 use super::backend::{Backend, as_reader};
 use super::base::{CommitError, HEADS, META, META_WAL_FIRST, RANGES, guarded};
@@ -181,7 +181,7 @@ impl Snapshot {
     ) -> Result<(Vec<(Bytes, Bytes)>, bool), CommitError> {
         let mut rows = Vec::new();
         let walked = guarded(|| -> Result<(), StorageError> {
-            let mut range = self.heads.range::<&[u8]>(bounds)?;
+            let mut range = self.heads.range(bounds)?;
             while rows.len() < limit {
                 let row = match side {
                     Side::Front => range.next(),
@@ -210,7 +210,7 @@ impl Snapshot {
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         let collect = || -> Result<Vec<(Bytes, Bytes)>, StorageError> {
             let upper = end.map_or(Bound::Unbounded, Bound::Excluded);
-            let rows = self.heads.range::<&[u8]>((Bound::Included(start), upper))?;
+            let rows = self.heads.range((Bound::Included(start), upper))?;
             // In one piece of memory: listings and comparisons walk over millions of rows.
             let (mut all, mut lengths) = (Vec::new(), Vec::new());
             for row in rows.take(limit) {
