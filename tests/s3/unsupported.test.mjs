@@ -67,6 +67,29 @@ test("unsupported", async (t) => {
     await s3.headBucket({ Bucket: "empty" });
   });
 
+  await t.test("the parameter x-id chooses no call", async () => {
+    await answers(wire.send("DELETE", `/${Bucket}/kept?tagging&x-id=DeleteObject`), "204");
+    await answers(wire.send("GET", `/${Bucket}/kept?x-id=Unknown`), "200");
+    await assertBytes(s3, kept, "meow");
+  });
+
+  await t.test("tags in CreateBucket", async () => {
+    const CreateBucketConfiguration = { Tags: [{ Key: "team", Value: "web" }] };
+    await assert.rejects(s3.createBucket({ Bucket: "tagged", CreateBucketConfiguration }), { name: "UnsupportedArgument" });
+    await assert.rejects(s3.headBucket({ Bucket: "tagged" }), { name: "NotFound" });
+  });
+
+  await t.test("a completion with a checksum of an unknown algorithm", async () => {
+    const name = { Bucket, Key: "summed" };
+    const { UploadId } = await s3.createMultipartUpload(name);
+    const { ETag } = await s3.uploadPart({ ...name, UploadId, PartNumber: 1, Body: "meow" });
+    const complete = (ofPart, ofObject) =>
+      s3.completeMultipartUpload({ ...name, UploadId, MultipartUpload: { Parts: [{ PartNumber: 1, ETag, ...ofPart }] }, ...ofObject });
+    await assert.rejects(complete({ ChecksumSHA512: "AAAA" }, {}), { name: "InvalidRequest", message: /SHA512/ });
+    await assert.rejects(complete({}, { ChecksumXXHASH64: "AAAA" }), { name: "InvalidRequest", message: /XXHASH64/ });
+    await assertAbsent(s3, name);
+  });
+
   await t.test("MinIO's extensions, as headers and as parameters", async () => {
     for (const [method, rest, name] of [
       ["DELETE", "/ke", "x-minio-force-delete"],

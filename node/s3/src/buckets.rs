@@ -26,6 +26,7 @@ pub(crate) async fn list_buckets(call: &Call, input: ListBucketsInput) -> S3Resu
     });
     let continuation_token = (all.len() > max as usize).then(|| all[max as usize - 1].name.clone());
     let buckets = all.into_iter().take(max as usize).map(|bucket| Bucket {
+        bucket_arn: None,
         name: Some(bucket.name),
         creation_date: Some(timestamp(bucket.created_unix_ms)),
         bucket_region: None,
@@ -46,9 +47,14 @@ pub(crate) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Re
             "a new bucket's name has 3 to 63 of a-z, 0-9, '-' and '.', and is not an IP address"
         ));
     }
-    let region =
-        input.create_bucket_configuration.and_then(|configuration| configuration.location_constraint);
-    let region = region.as_ref().map_or("", BucketLocationConstraint::as_str);
+    let configuration = input.create_bucket_configuration.unwrap_or_default();
+    if configuration.tags.is_some_and(|tags| !tags.is_empty()) {
+        return Err(s3_error!(
+            UnsupportedArgument,
+            "CreateBucket takes no tags: set them with PutBucketTagging"
+        ));
+    }
+    let region = configuration.location_constraint.as_ref().map_or("", BucketLocationConstraint::as_str);
     if !region.is_empty() && BucketName::new(&region.to_ascii_lowercase().replace('_', "-")).is_err() {
         return Err(s3_error!(
             InvalidLocationConstraint,
@@ -80,9 +86,9 @@ pub(crate) async fn create_bucket(call: &Call, input: CreateBucketInput) -> S3Re
         Err(error) if error.code == Code::QuotaExceeded => {
             Err(s3_error!(TooManyBuckets, "{}", error.message))
         }
-        created => {
-            created.or_s3().map(|()| CreateBucketOutput { location: Some(format!("/{}", input.bucket)) })
-        }
+        created => created
+            .or_s3()
+            .map(|()| CreateBucketOutput { location: Some(format!("/{}", input.bucket)), bucket_arn: None }),
     }
 }
 

@@ -43,7 +43,23 @@ macro_rules! checksum_in {
         ])
     };
 }
-pub(crate) use {checksum_in, with_checksum};
+
+/// Errors if an S3 message has a checksum that Holdfast cannot compare.
+macro_rules! check_algorithms {
+    ($message:expr) => {
+        [
+            ("MD5", &$message.checksum_md5),
+            ("SHA512", &$message.checksum_sha512),
+            ("XXHASH3", &$message.checksum_xxhash3),
+            ("XXHASH64", &$message.checksum_xxhash64),
+            ("XXHASH128", &$message.checksum_xxhash128),
+        ]
+        .into_iter()
+        .filter(|(_, value)| value.is_some())
+        .try_for_each(|(name, _)| $crate::checksum::Algorithm::parse(name).map(drop))
+    };
+}
+pub(crate) use {check_algorithms, checksum_in, with_checksum};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Algorithm {
@@ -105,6 +121,7 @@ impl Algorithm {
             crc64nvme: (self == Self::Crc64Nvme).then(Default::default),
             sha1: (self == Self::Sha1).then(Default::default),
             sha256: (self == Self::Sha256).then(Default::default),
+            ..ChecksumHasher::default()
         }
     }
 }

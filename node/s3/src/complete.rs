@@ -17,7 +17,7 @@ use s3s::{S3Result, s3_error};
 
 use super::attributes::{self, Attributes, ETAG, checksum};
 use super::calls::Call;
-use super::checksum::{Checksum, checksum_in, with_checksum};
+use super::checksum::{Checksum, check_algorithms, checksum_in, with_checksum};
 use super::error::OrS3 as _;
 use super::{conditions, multipart};
 
@@ -28,6 +28,8 @@ pub(crate) async fn complete_multipart_upload(call: &Call, mut input: Input) -> 
     let (name, id) = multipart::locate(call, [&input.bucket, &input.key, &input.upload_id]).await?;
     let listed = input.multipart_upload.take().and_then(|list| list.parts).filter(|parts| !parts.is_empty());
     let listed = listed.ok_or_else(|| s3_error!(MalformedXML, "list at least one part"))?;
+    check_algorithms!(input)?;
+    listed.iter().try_for_each(|part| check_algorithms!(part))?;
     // Before the upload is read: if that is still open then, no earlier attempt is the reason for a failure.
     let condition = conditions::of_write(call, &name).await;
     let early = call
