@@ -12,8 +12,6 @@ use crate::fields::{Stop, Writer, walk};
 use crate::json::JsonObject;
 use crate::request::named;
 
-/// Bytes of a hash.
-const HASH_BYTES: usize = 32;
 /// The number of the field `body` in WriteChunkRequest and ReadChunkResponse.
 const BODY_FIELD: u32 = 15;
 
@@ -28,8 +26,7 @@ pub(crate) fn hash(index: u64, chunk: &[u8]) -> Result<Hash, Fault> {
 /// The hash of an object by those of its chunks, one behind the other.
 pub(crate) fn root(size: u64, hashes: &[u8]) -> Result<Hash, Fault> {
     let shape = HashTree::new(size);
-    let mut tree: Vec<Hash> =
-        hashes.chunks_exact(HASH_BYTES).filter_map(|hash| hash.try_into().ok()).collect();
+    let mut tree: Vec<Hash> = hashes.as_chunks().0.to_vec();
     if size <= CHUNK_BYTES || tree.len() as u64 != shape.chunks() {
         return Err(malformed());
     }
@@ -94,11 +91,7 @@ impl Large<'_> {
         walk(message, |field| {
             match field.number {
                 1 => {
-                    proof = field
-                        .bytes()?
-                        .chunks_exact(HASH_BYTES)
-                        .filter_map(|hash| hash.try_into().ok())
-                        .collect();
+                    proof = field.bytes()?.as_chunks().0.to_vec();
                 }
                 BODY_FIELD => (at, body) = (field.at, field.bytes()?),
                 _ => {}

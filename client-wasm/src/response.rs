@@ -214,9 +214,9 @@ fn place(message: &[u8]) -> Result<String, Stop> {
     let mut held_by = [const { Vec::new() }; 2];
     walk(message, |field| {
         if let 1 | 2 = field.number {
-            let numbers = field.bytes()?.chunks_exact(2);
+            let numbers = field.bytes()?.as_chunks().0.iter();
             held_by[field.number as usize - 1] =
-                numbers.map(|bytes| u16::from_be_bytes([bytes[0], bytes[1]]).to_string()).collect();
+                numbers.map(|&bytes| u16::from_be_bytes(bytes).to_string()).collect();
         }
         Ok::<(), Stop>(())
     })?;

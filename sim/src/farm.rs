@@ -332,7 +332,7 @@ fn carry_out(plan: Plan, lines: bool) -> ! {
         }
         real_world::forbid();
         // Made in any case: its hash maps change the keys of all later ones, and with them the runtime's random choices.
-        let logs = Some(trace.capture_logs("warn,node=debug,holdfast=debug,sim=debug")).filter(|_| lines);
+        let logs = lines.then_some(trace.capture_logs("warn,node=debug,holdfast=debug,sim=debug"));
         let (mut outcome, world) = run(&plan, &trace);
         if let Some(failure) = &mut outcome.failure {
             failure.lines = trace.last_lines(LINES_KEPT);

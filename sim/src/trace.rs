@@ -160,9 +160,10 @@ impl State {
         let mut head = [0; 24];
         head[..8].copy_from_slice(&now.to_le_bytes());
         // Lengths keep neighbours apart.
-        for (place, number) in head[8..].chunks_exact_mut(4).zip([kind.len(), place[0], place[1], data.len()])
+        for (place, number) in
+            head[8..].as_chunks_mut().0.iter_mut().zip([kind.len(), place[0], place[1], data.len()])
         {
-            place.copy_from_slice(&u32::try_from(number).unwrap_or(u32::MAX).to_le_bytes());
+            *place = u32::try_from(number).unwrap_or(u32::MAX).to_le_bytes();
         }
         self.hasher.write(&head);
         self.hasher.write(kind);

@@ -98,7 +98,7 @@ pub(crate) fn run(command: &mut Command) -> Result<(), String> {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(format!("`{name}` failed ({status}): see its messages above")),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            Err(format!("`{name}` is not installed. For node and npm: install Node.js 20 or later"))
+            Err(format!("`{name}` is not installed. For node and npm: install Node.js 26 or later"))
         }
         Err(error) => Err(format!("`{name}` could not be started: {error}")),
     }

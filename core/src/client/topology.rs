@@ -81,7 +81,7 @@ impl Topology {
             return Err(Invalid::new("the topology's placement has the wrong length"));
         }
         let placement: Vec<u16> =
-            placement.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]])).collect();
+            placement.as_chunks().0.iter().map(|&pair| u16::from_be_bytes(pair)).collect();
         if placement.iter().any(|&index| index != NO_NODE && usize::from(index) >= nodes.len()) {
             return Err(Invalid::new("the topology places a partition on an unknown node"));
         }

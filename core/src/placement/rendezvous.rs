@@ -20,8 +20,8 @@ impl Rank {
         // The hash's extended output has one word for each partition: reading it at the partition's offset is hashing
         // name and partition together, eight partitions for the price of one.
         blake3::Hasher::new().update(kind).update(&[0]).update(name).finalize_xof().fill(&mut words);
-        let cost = |word: &[u8]| cost(u64::from_be_bytes(word.try_into().expect("chunks have WORD bytes")));
-        Self { costs: words.chunks_exact(WORD).map(cost).collect() }
+        let cost = |word: &[u8; WORD]| cost(u64::from_be_bytes(*word));
+        Self { costs: words.as_chunks().0.iter().map(cost).collect() }
     }
 
     /// The unweighted cost for `partition`; small is preferred.

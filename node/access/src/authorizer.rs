@@ -141,7 +141,7 @@ impl Authorizer {
                 Err(Error { reason: Some(Reason::UnknownToken), .. }) if barred.is_some() => {
                     refused = self.is_enforced.then(|| unauthenticated(format!("{NO_TOKEN}, and {WEAK}")));
                 }
-                Err(error) => refused = Some(error).filter(|_| self.is_enforced),
+                Err(error) => refused = self.is_enforced.then_some(error),
             }
         }
         let admission = match (self.account(principal), refused) {

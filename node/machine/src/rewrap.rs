@@ -26,7 +26,9 @@ pub(crate) async fn follow(raw: Arc<dyn Disk>, folder: &Path, host: &Host) -> In
     let mut changes = host.disk_keys.subscribe();
     let mut last_good = None::<OperatorKeys>;
     loop {
-        let Some(keys) = changes.borrow_and_update().clone() else { return std::future::pending().await };
+        let Some(keys) = changes.borrow_and_update().clone() else {
+            match std::future::pending::<Infallible>().await {}
+        };
         let ids = keys.ids();
         // An edit that added a key may be undone, and this process then has the only copy of that key.
         let usable = last_good.as_ref().and_then(|last| last.led_by(&keys)).unwrap_or_else(|| keys.clone());

@@ -200,7 +200,7 @@ impl Bucket {
         let hold = guard.verdict(tally.losses, tally.target_versions).await?;
         tally.is_held = hold.is_some();
         if !run.options.dry_run {
-            guard.record(tally.losses, hold, Some(first_page).filter(|_| !tally.has_gaps)).await?;
+            guard.record(tally.losses, hold, (!tally.has_gaps).then_some(first_page)).await?;
             self.tolerate(self.save_horizon(&tally, sample).await)?;
             if tally.failed == 0 {
                 let ledger = Ledger { store: &*run.target, bucket: &pair.to };

@@ -289,7 +289,7 @@ impl Syncer {
         let (action, item, new) = match effect {
             Effect::Adds { new } => (Action::Copy, new, Some(new)),
             Effect::Overwrites { old, new } => (Action::Overwrite, old, Some(new)),
-            Effect::Edits { old, new } => (Action::Edit, old, Some(new).filter(|_| !old.is_public())),
+            Effect::Edits { old, new } => (Action::Edit, old, (!old.is_public()).then_some(new)),
             Effect::Removes { old } => (Action::Delete, old, None),
             Effect::Moves => return Ok(()),
         };

@@ -39,7 +39,7 @@ pub(crate) struct Faulty {
 }
 
 fn take(count: &AtomicU32) -> bool {
-    count.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+    count.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
 }
 
 async fn hang_while(hung: &AtomicBool) {

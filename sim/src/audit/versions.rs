@@ -148,8 +148,9 @@ pub(super) async fn purge(turn: &mut Turn<'_>) -> Checked {
 
 pub(super) async fn edit_version(turn: &mut Turn<'_>) -> Checked {
     let (who, name, (bypasses, may_bypass)) = (turn.who, turn.name, bypass(turn));
+    let id = some_id(turn);
     let (id, until, new) = (
-        Some(some_id(turn)).filter(|_| !turn.random.one_in(4)),
+        (!turn.random.one_in(4)).then_some(id),
         retention(turn),
         Item::draw(Some(0), &mut turn.random).shown,
     );

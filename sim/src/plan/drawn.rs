@@ -467,7 +467,7 @@ pub(super) fn random_fault(kind: usize, plan: &Plan, random: &mut Random) -> Fau
         32 => Fault::LargeBodies { client },
         33 => Fault::DiskSlow { node },
         34 => Fault::DiskStall { node },
-        35 => Fault::Relayout { unseen_by: Some(node).filter(|_| !random.one_in(4)) },
+        35 => Fault::Relayout { unseen_by: (!random.one_in(4)).then_some(node) },
         37 => Fault::RegistrySetBack,
         38 => {
             let fault = match random.below(4) {

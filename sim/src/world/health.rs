@@ -397,14 +397,15 @@ pub(super) fn joined_bytes(disk: &SimDisk, upload: UploadId, suffix: &str) -> Op
     let mut bytes = Vec::new();
     let (&[low, high, data, parity], extents) = manifest.split_first_chunk()?;
     let count = usize::from(u16::from_le_bytes([low, high]));
-    for extent in extents.chunks_exact(24).take(count) {
+    for extent in extents.as_chunks::<24>().0.iter().take(count) {
         let part = UploadId::from_slice(&extent[..16]).ok()?;
         bytes.extend(durable(disk, &format!("{links}/{part}{suffix}.{upload}"))?);
         bytes.truncate(u64::from_le_bytes(*extent.last_chunk()?) as usize);
     }
     if let Some(code) = Code::new(data, parity) {
         let headers = manifest.get(2 * (4 + 24 * count + 16).next_power_of_two().max(4096)..)?;
-        for (frame, header) in bytes.chunks_mut(frame_bytes(code)).zip(headers.chunks_exact(HEADER_BYTES)) {
+        for (frame, header) in bytes.chunks_mut(frame_bytes(code)).zip(headers.as_chunks::<HEADER_BYTES>().0)
+        {
             frame.get_mut(..HEADER_BYTES)?.copy_from_slice(header);
         }
     }

@@ -72,11 +72,8 @@ async fn rounds(client: SimClient, mut random: Random) -> usize {
 }
 
 async fn writes(client: SimClient) {
-    for number in 0.. {
-        client
-            .put(&format!("key-{}", number % 50), Condition::Always, 200)
-            .await
-            .expect("moves cost nothing");
+    for number in (0..50).cycle() {
+        client.put(&format!("key-{number}"), Condition::Always, 200).await.expect("moves cost nothing");
         sleep(Duration::from_millis(20)).await;
     }
 }

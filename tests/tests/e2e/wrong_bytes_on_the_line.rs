@@ -41,7 +41,7 @@ impl AsyncRead for Line {
         let before = to.filled().len();
         ready!(Pin::new(&mut self.io).poll_read(cx, to))?;
         if let Some(run) = to.filled_mut()[before..].chunks_mut(RUN.len()).find(|run| **run == RUN)
-            && self.flips.0.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
+            && self.flips.0.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
         {
             run[0] ^= 1;
         }

@@ -95,8 +95,10 @@ async fn placement(urls: &[String]) -> Result<Vec<Vec<usize>>, Failure> {
     }
     let of_partition = |bytes: &[u8]| {
         bytes
-            .chunks_exact(2)
-            .map(|pair| u16::from_be_bytes([pair[0], pair[1]]))
+            .as_chunks()
+            .0
+            .iter()
+            .map(|&pair| u16::from_be_bytes(pair))
             .filter(|&index| index != NO_REPLICA)
             .map(|index| indices.get(usize::from(index)).copied())
             .collect::<Option<Vec<_>>>()

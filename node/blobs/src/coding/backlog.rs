@@ -172,7 +172,7 @@ impl Backlog {
         loop {
             self.changed.tick().await;
             let partitions = self.unshrunk().partitions;
-            let largest_bytes = Some(self.state.lock().largest_bytes).filter(|_| !partitions.is_empty());
+            let largest_bytes = (!partitions.is_empty()).then_some(self.state.lock().largest_bytes);
             let numbers = largest_bytes.into_iter().chain(partitions.iter().map(|it| it.number().into()));
             let text = String::from_iter(numbers.map(|number| format!("{number}\n")));
             if stored.as_ref() != Some(&text) {

@@ -134,7 +134,7 @@ fn check_entries(entries: usize) -> Result<(), Error> {
 
 fn fit(object: v1::GetResponse, room: &AtomicUsize) -> Result<v1::GetResponse, Error> {
     let bytes = object.body.len();
-    let taken = room.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |room| room.checked_sub(bytes));
+    let taken = room.try_update(Ordering::Relaxed, Ordering::Relaxed, |room| room.checked_sub(bytes));
     if taken.is_err() {
         return Err(Error::owned(
             Code::TooLarge(MANY_BODY_BYTES_MAX as u64),

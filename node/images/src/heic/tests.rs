@@ -129,7 +129,12 @@ fn sps(side: u32) -> Vec<u8> {
     let (size, window, blocks) =
         (codes(&[0, 1, side, side]), codes(&[0, hidden, 0, hidden]), codes(&[0, 3, 0, 3, 0, 0]));
     let bits = format!("{size}1{window}1111111{blocks}000010000010000000");
-    let bytes = bits.as_bytes().chunks_exact(8).map(|byte| byte.iter().fold(0, |all, bit| 2 * all + bit % 2));
+    let bytes = bits
+        .as_bytes()
+        .as_chunks::<8>()
+        .0
+        .iter()
+        .map(|byte| byte.iter().fold(0, |all, bit| 2 * all + bit % 2));
     [0x42].into_iter().chain([1; 14]).chain(bytes).collect()
 }
 

@@ -147,9 +147,9 @@ async fn version_at(
     }
     let (kept, mut found) = (&key.versions.kept, None);
     let mut left = 0..kept.len();
-    while let Some((middle, number)) = Some(left.start.midpoint(left.end))
-        .filter(|_| !left.is_empty())
-        .and_then(|at| Some((at, kept.nth(at)?)))
+    while !left.is_empty()
+        && let middle = left.start.midpoint(left.end)
+        && let Some(number) = kept.nth(middle)
     {
         match reader.entry(key, number, false, deadline).await? {
             Found::Entry(entry) if entry.object.modified_unix_ms <= unix_ms => {

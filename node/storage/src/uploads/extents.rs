@@ -97,13 +97,14 @@ impl Extents {
         let bytes = manifest.read(at, 4 + count * ENTRY_BYTES + 16).ok()?;
         let (summed, sum) = bytes.split_last_chunk()?;
         (XxHash3_128::oneshot(summed).to_le_bytes() == *sum).then_some(())?;
-        let entry =
-            |it: &[u8]| Some((UploadId::from_slice(&it[..16]).ok()?, u64::from_le_bytes(*it.last_chunk()?)));
+        let entry = |it: &[u8; ENTRY_BYTES]| {
+            Some((UploadId::from_slice(&it[..16]).ok()?, u64::from_le_bytes(*it.last_chunk()?)))
+        };
         let code = match summed[2..4] {
             [0, 0] => None,
             _ => Some(Code::new(summed[2], summed[3])?),
         };
-        Some(Self { ends: summed[4..].chunks_exact(ENTRY_BYTES).map(entry).collect::<Option<_>>()?, code })
+        Some(Self { ends: summed[4..].as_chunks().0.iter().map(entry).collect::<Option<_>>()?, code })
     }
 
     /// Both copies.

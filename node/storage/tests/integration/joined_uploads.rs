@@ -32,7 +32,7 @@ impl Scene {
         let mut parts = Vec::new();
         let uploads = start(&disk);
         Random::new(1, "bytes").fill(&mut bytes);
-        for (id, part) in (100..).map(UploadId).zip(bytes.chunks_exact(MIB + 7)) {
+        for (id, part) in (100..).map(UploadId).zip(bytes.as_chunks::<{ MIB + 7 }>().0) {
             for (index, chunk) in (0..).zip(part.chunks(MIB)) {
                 uploads.write(id, index, Bytes::copy_from_slice(chunk), None).await.unwrap();
             }

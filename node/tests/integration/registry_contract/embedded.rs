@@ -66,7 +66,7 @@ async fn write_until_killed(folder: &Path) {
     let store = open(folder);
     let lease = store.grant_lease(Duration::from_secs(60)).await.unwrap();
     let filling = "x".repeat(100_000);
-    for n in 0u64.. {
+    for n in 0..=u64::MAX {
         let revision = store.put("/acknowledged", &format!("{n} {filling}"), Some(lease)).await.unwrap();
         println!("acknowledged {}", revision.0);
     }

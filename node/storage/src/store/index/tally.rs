@@ -33,7 +33,7 @@ impl Counted {
     /// By a head's value, which is not checked here. `None`: it is too short to be one.
     pub(in crate::store) fn of(key: &[u8], head: &[u8]) -> Option<Self> {
         let usage = format::says_usage(head);
-        let elsewhere = Some(usage.bytes).filter(|_| !format::says_body(head, format::Place::Inside));
+        let elsewhere = (!format::says_body(head, format::Place::Inside)).then_some(usage.bytes);
         let bytes = ((key.len() + head.len()) as u64).saturating_add(elsewhere.unwrap_or(0));
         Some(Self { ballot: format::says_ballot(head)?, amount: Amount::record(bytes), usage })
     }

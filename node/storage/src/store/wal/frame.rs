@@ -141,9 +141,9 @@ pub(in crate::store) fn correct(frame: &mut [u8], offset: usize, wanted: &Range<
     let (frame, table) = frame.split_at_mut_checked(FRAME_HEADER_BYTES + payload_bytes(frame)?)?;
     let parts = sector_parts(offset + FRAME_HEADER_BYTES..offset + frame.len());
     for (part, crc) in
-        parts.map(|part| part.start - offset..part.end - offset).zip(table.chunks_exact(CRC_BYTES))
+        parts.map(|part| part.start - offset..part.end - offset).zip(table.as_chunks::<CRC_BYTES>().0)
     {
-        let is_right = |bytes: &[u8]| crc32fast::hash(bytes).to_le_bytes() == crc;
+        let is_right = |bytes: &[u8]| crc32fast::hash(bytes).to_le_bytes() == *crc;
         if part.start < wanted.end && wanted.start < part.end && !is_right(&frame[part.clone()]) {
             flip_back(&mut frame[part], is_right).then_some(())?;
         }
@@ -224,8 +224,8 @@ pub(in crate::store) fn tail(segment: &SegmentHeader, bytes: &[u8], at: usize) -
     let table = bytes.get(table_range.clone()).filter(|table| u32_at(header, 24) == crc32fast::hash(table));
     let Some(table) = table else { return verdict(any_unwritten(table_range)) };
     let mut torn = false;
-    for (part, crc) in sector_parts(payload).zip(table.chunks_exact(CRC_BYTES)) {
-        if bytes.get(part.clone()).is_some_and(|part| crc32fast::hash(part).to_le_bytes() == crc) {
+    for (part, crc) in sector_parts(payload).zip(table.as_chunks::<CRC_BYTES>().0) {
+        if bytes.get(part.clone()).is_some_and(|part| crc32fast::hash(part).to_le_bytes() == *crc) {
             continue;
         }
         if !unwritten(&part) {
