@@ -77,6 +77,12 @@ test("the limits of the PDF preview", async (t) => {
     assert.equal(await page.evaluate("window.ran"), undefined);
   });
 
+  await tab.step("a browser that is too old for pdf.js is told so", async () => {
+    await page.evaluate("delete ArrayBuffer.prototype.transferToFixedLength");
+    await open("plain.pdf");
+    await tab.sees("too old for the preview");
+  });
+
   await tab.step("the licenses cover the preview and the sign-in", async () => {
     const licenses = await (await fetch(`${url}_console/licenses.txt`)).text();
     for (const name of ["pdfjs-dist", "core-js", "oidc-client-ts", "pdfjs-dist/wasm/LICENSE_OPENJPEG"]) assert(licenses.includes(`\n${name}\n`), name);

@@ -3,7 +3,7 @@
  * forms and text into elements are not used, and its scripts have no engine, because the viewer and the sandbox are not loaded.
  */
 
-// The legacy build also runs in Safari 16.4.
+// The legacy build has polyfills for browsers that are not the newest.
 import { GlobalWorkerOptions, getDocument, type PDFDocumentLoadingTask, type PDFPageProxy, type RenderTask } from "pdfjs-dist/legacy/build/pdf.mjs";
 import workerUrl from "pdfjs-dist/legacy/build/pdf.worker.min.mjs?url";
 
@@ -18,12 +18,14 @@ const CANVAS_SIDE_MAX = 8_192;
 
 GlobalWorkerOptions.workerSrc = workerUrl;
 
+/** PDF.js needs these two, and has no polyfills for them. */
+export const canShowPdfs = "withResolvers" in Promise && "transferToFixedLength" in ArrayBuffer.prototype;
+
 /** Call `destroy` on the result, which ends its worker. */
 export function openPdf(bytes: ArrayBuffer): PDFDocumentLoadingTask {
   return getDocument({
     // PDF.js takes the buffer away from its caller.
     data: bytes.slice(0),
-    isEvalSupported: false,
     enableXfa: false,
     cMapUrl: `${DATA_URL}cmaps/`,
     iccUrl: `${DATA_URL}iccs/`,

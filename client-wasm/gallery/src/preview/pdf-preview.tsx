@@ -7,7 +7,7 @@ import { type RefObject, useEffect, useRef, useState } from "react";
 import { IconButton, Spinner } from "../controls.js";
 import { countText, errorText } from "../text.js";
 import { type Content, NoPreview, useBytes } from "./content.js";
-import { drawPage, openPdf, pdfErrorText } from "./pdf-document.js";
+import { canShowPdfs, drawPage, openPdf, pdfErrorText } from "./pdf-document.js";
 
 /** Each page is an element, and a small file can claim millions of them. */
 const PAGES_MAX = 2_000;
@@ -17,6 +17,11 @@ const ZOOM_STEP = 0.5;
 const A4_RATIO = 210 / 297;
 
 export default function PdfPreview(content: Content) {
+  if (canShowPdfs) return <Pdf {...content} />;
+  return <NoPreview file={content.file}>This browser is too old for the preview of a PDF. Download the file to open it.</NoPreview>;
+}
+
+function Pdf(content: Content) {
   const { value: bytes, error: fetchError } = useBytes(content);
   const { pdf, error } = usePdf(bytes);
   const [zoom, setZoom] = useState(1);

@@ -3,7 +3,7 @@
  * form layer, and pdf.js's script engine is not in the build. This file is a script of its own, so import only its types, and load it
  * with `loadPart`.
  *
- * pdfjs-dist stays below 5.6: later versions either have CVE-2026-16633 or need Node.js 22. Its legacy build has polyfills for Safari 16.
+ * The legacy build of pdf.js has polyfills for browsers that are not the newest.
  */
 
 import { getDocument, type PDFDocumentProxy, PDFWorker, VerbosityLevel } from "pdfjs-dist/legacy/build/pdf.mjs";
@@ -35,16 +35,18 @@ export class Pdf {
       data: bytes,
       worker: PDFWorker.create({ port: worker, verbosity: VerbosityLevel.ERRORS }),
       verbosity: VerbosityLevel.ERRORS,
-      isEvalSupported: false,
       enableXfa: false,
       maxImageSize: IMAGE_PIXELS_MAX,
-      wasmUrl: assetsUrl,
-      standardFontDataUrl: assetsUrl,
       useWorkerFetch: false,
-      CMapReaderFactory: class {
-        async fetch(): Promise<never> {
-          onMissingText();
-          throw new Error("the console has no character maps");
+      BinaryDataFactory: class {
+        async fetch({ kind, filename }: { kind: string; filename: string }): Promise<Uint8Array> {
+          if (kind === "cMapUrl") {
+            onMissingText();
+            throw new Error("the console has no character maps");
+          }
+          const response = await fetch(`${assetsUrl}${filename}`);
+          if (!response.ok) throw new Error(`cannot load ${filename}: status ${response.status}`);
+          return new Uint8Array(await response.arrayBuffer());
         }
       },
     });
@@ -85,6 +87,6 @@ export class Pdf {
 
   /** Removes the document's fonts from the page, which needs a last answer from the worker. */
   close(): Promise<void> {
-    return this.#document.destroy();
+    return this.#document.loadingTask.destroy();
   }
 }

@@ -33,7 +33,7 @@ export function usePdf({ store, info: { key }, versionId }: PdfSource): State {
       const response = await (versionId ? store.versions.get(key, versionId, { signal }) : store.get(key, { signal }));
       return response.arrayBuffer();
     };
-    openPdf(download(), { signal, onMissingText: () => update({ lacksText: true }) }).then(
+    openPdf(download, { signal, onMissingText: () => update({ lacksText: true }) }).then(
       (pdf) => update({ pdf }),
       (error: unknown) => {
         onError(error);
@@ -46,8 +46,12 @@ export function usePdf({ store, info: { key }, versionId }: PdfSource): State {
 }
 
 /** Each document has a worker of its own, so that closing the preview also ends a file that takes forever to parse. */
-async function openPdf(download: Promise<ArrayBuffer>, { signal, onMissingText }: { signal: AbortSignal; onMissingText(): void }): Promise<Pdf> {
-  const [bytes, { Pdf }, worker] = await Promise.all([download, loadPart("pdf"), startWorker(signal)]);
+async function openPdf(download: () => Promise<ArrayBuffer>, { signal, onMissingText }: { signal: AbortSignal; onMissingText(): void }): Promise<Pdf> {
+  // pdf.js needs these two, and has no polyfills for them.
+  if (!("withResolvers" in Promise && "transferToFixedLength" in ArrayBuffer.prototype)) {
+    throw new Error("This browser is too old for the preview of a PDF. Download the file to open it.");
+  }
+  const [bytes, { Pdf }, worker] = await Promise.all([download(), loadPart("pdf"), startWorker(signal)]);
   const pdf = await Pdf.open(bytes, { worker, assetsUrl: assetUrl("./"), onMissingText });
   const close = () => void pdf.close().finally(() => worker.terminate());
   if (signal.aborted) close();
