@@ -1,7 +1,6 @@
 // Follows the end of docs/browser-app.md in Chromium. $GALLERY_SHOTS names a folder for screenshots.
 
 import assert from "node:assert/strict";
-import { createRequire } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
 
@@ -14,7 +13,6 @@ import { RESOLVE_SITES } from "./sites.mjs";
 const GALLERY = join(ROOT, "client-wasm/gallery/");
 // Otherwise the gallery builds a release binary.
 process.env.HOLDFAST_NODE_BIN = binary;
-await import(createRequire(GALLERY).resolve("tsx"));
 const { LocalStack } = await import(`${GALLERY}dev/local-stack.ts`);
 const { addPhoto, button, card, loaded, openPdf, screenshot, signInLocally } = await import(`${GALLERY}test/browser.ts`);
 const { pdfOf } = await import(`${GALLERY}test/pdfs.ts`);

@@ -10,7 +10,7 @@ import { createInterface } from "node:readline";
 import { createServer as createVite, type ViteDevServer } from "vite";
 
 import { installLauncher } from "../../server/stage.mjs";
-import { buildHoldfast, ROOT, VITE_CACHE } from "./repository.js";
+import { buildHoldfast, ROOT, VITE_CACHE } from "./repository.ts";
 
 /** Call `stop` after a failed `start` too. */
 export class LocalStack {

@@ -8,9 +8,9 @@ import { join } from "node:path";
 
 import { createServer as createVite, type ViteDevServer } from "vite";
 
-import { AUDIENCE, identityProvider } from "./identity-provider.js";
-import { ROOT, VITE_CACHE } from "./repository.js";
-import { StorageNode } from "./storage-node.js";
+import { AUDIENCE, identityProvider } from "./identity-provider.ts";
+import { ROOT, VITE_CACHE } from "./repository.ts";
+import { StorageNode } from "./storage-node.ts";
 
 /** Call `stop` after a failed `start` too. */
 export class OidcStack {

@@ -2,8 +2,9 @@
 
 import { join } from "node:path";
 
-import { LocalStack } from "./local-stack.js";
-import { ROOT } from "./repository.js";
+import { LocalStack } from "./local-stack.ts";
+import { OidcStack } from "./oidc-stack.ts";
+import { ROOT } from "./repository.ts";
 
 const FIRST_PORT = Number(process.env.GALLERY_PORT ?? 5440);
 
@@ -25,8 +26,6 @@ The node's console is at ${local.nodeUrl}/, and its admin key in ${local.adminKe
 }
 
 async function startOidc(): Promise<string> {
-  // On Node.js 20, loading oidc-provider prints a warning.
-  const { OidcStack } = await import("./oidc-stack.js");
   const oidc = new OidcStack(join(ROOT, ".state"));
   stack = oidc;
   await oidc.start(FIRST_PORT);

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
-import { buildHoldfast } from "./repository.js";
+import { buildHoldfast } from "./repository.ts";
 
 /** Generous, for a busy machine. */
 const START_MS_MAX = 60_000;

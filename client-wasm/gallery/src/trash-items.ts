@@ -1,7 +1,7 @@
 /** The trash as a user thinks of it. Nodes list deleted keys, and this joins those of a deleted folder into one item. */
 
-import type { Deletion } from "./deletions.js";
-import { covers, isFolder } from "./paths.js";
+import type { Deletion } from "./deletions.ts";
+import { covers, isFolder } from "./paths.ts";
 
 /** A file's deletion can be dated this long before its folder's, because keys are deleted in parallel and on several nodes. */
 const CLOCK_SKEW_MS = 1_000;

@@ -6,8 +6,8 @@ import { join } from "node:path";
 
 import type { Locator, Page } from "playwright-core";
 
-import { ROOT } from "../dev/repository.js";
-import { landscape } from "./photos.js";
+import { ROOT } from "../dev/repository.ts";
+import { landscape } from "./photos.ts";
 
 /** A new state folder, beside the one of `npm start`. */
 export function stateFolder(): string {

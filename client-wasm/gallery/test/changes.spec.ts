@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { trashItems } from "../src/trash-items.js";
-import { answer, button, card, downloaded, go, screenshot, select, shows, told } from "./browser.js";
-import { DriveFixture } from "./drive-fixture.js";
-import { landscape } from "./photos.js";
-import { act, moveTo, shareSelection, trashShows } from "./steps.js";
+import { trashItems } from "../src/trash-items.ts";
+import { answer, button, card, downloaded, go, screenshot, select, shows, told } from "./browser.ts";
+import { DriveFixture } from "./drive-fixture.ts";
+import { landscape } from "./photos.ts";
+import { act, moveTo, shareSelection, trashShows } from "./steps.ts";
 
 describe("changes in the drive", { timeout: 600_000 }, () => {
   const drive = new DriveFixture();

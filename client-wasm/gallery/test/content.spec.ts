@@ -7,9 +7,9 @@ import { describe, test } from "node:test";
 
 import type { Locator, Page } from "playwright-core";
 
-import { button, card, go, openPdf, screenshot, shows, told } from "./browser.js";
-import { DriveFixture } from "./drive-fixture.js";
-import { BOX_COLOUR, pdfOf } from "./pdfs.js";
+import { button, card, go, openPdf, screenshot, shows, told } from "./browser.ts";
+import { DriveFixture } from "./drive-fixture.ts";
+import { BOX_COLOUR, pdfOf } from "./pdfs.ts";
 
 /** Writes files whose content is their own path. A path that ends with a slash is an empty folder. */
 function writeTree(root: string, paths: readonly string[]): void {

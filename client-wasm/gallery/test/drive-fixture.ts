@@ -8,8 +8,8 @@ import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 
 import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
-import { LocalStack } from "../dev/local-stack.js";
-import { signInLocally, stateFolder } from "./browser.js";
+import { LocalStack } from "../dev/local-stack.ts";
+import { signInLocally, stateFolder } from "./browser.ts";
 
 type Files = Readonly<Record<string, string | Buffer>>;
 

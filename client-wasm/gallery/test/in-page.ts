@@ -2,7 +2,7 @@
 
 import { Store, StoreError, type StoreOptions } from "holdfast";
 
-import { accessToken } from "../src/auth/oidc.js";
+import { accessToken } from "../src/auth/oidc.ts";
 
 const tools = {
   accessToken,
@@ -17,5 +17,4 @@ const tools = {
 declare global {
   var testing: typeof tools;
 }
-// tsx wraps named functions in `__name`, including those that Playwright sends to the page.
-Object.assign(globalThis, { testing: tools, __name: (value: unknown) => value });
+Object.assign(globalThis, { testing: tools });

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 
 import type { Page } from "playwright-core";
 
-import type { LocalStack } from "../dev/local-stack.js";
-import { loaded } from "./browser.js";
-import { landscape } from "./photos.js";
+import type { LocalStack } from "../dev/local-stack.ts";
+import { loaded } from "./browser.ts";
+import { landscape } from "./photos.ts";
 
 const SCENES = 13;
 const WIDTH = 1600;

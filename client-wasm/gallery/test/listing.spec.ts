@@ -5,9 +5,9 @@ import { describe, test } from "node:test";
 
 import type { Page } from "playwright-core";
 
-import { button, card, downloaded, loaded, screenshot, select, shows, told } from "./browser.js";
-import { DriveFixture } from "./drive-fixture.js";
-import { landscape } from "./photos.js";
+import { button, card, downloaded, loaded, screenshot, select, shows, told } from "./browser.ts";
+import { DriveFixture } from "./drive-fixture.ts";
+import { landscape } from "./photos.ts";
 
 const LETTERS = { "Docs/z.txt": "zebra", "a.txt": "ant", "b.txt": "bee", "c.txt": "cat", "d.txt": "dog", "e.txt": "eel", "f.txt": "fox", "g.txt": "gnu" };
 const PHONE = { viewport: { width: 390, height: 780 }, hasTouch: true, isMobile: true };

@@ -10,10 +10,10 @@ import sharp from "sharp";
 
 import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
-import { LocalStack } from "../dev/local-stack.js";
-import { ROOT } from "../dev/repository.js";
-import { addPhoto, answer, button, card, deletePhoto, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.js";
-import { landscape } from "./photos.js";
+import { LocalStack } from "../dev/local-stack.ts";
+import { ROOT } from "../dev/repository.ts";
+import { addPhoto, answer, button, card, deletePhoto, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.ts";
+import { landscape } from "./photos.ts";
 
 /** A slash is escaped in the user's folder, and markup must stay text. */
 const USER = "ann/<b>ü";

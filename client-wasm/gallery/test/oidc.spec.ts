@@ -9,9 +9,9 @@ import type { Browser, Page } from "playwright-core";
 
 import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
-import { OidcStack } from "../dev/oidc-stack.js";
-import { ROOT } from "../dev/repository.js";
-import { addPhoto, button, card, deletePhoto, keyOf, loaded, photoNames, signIn, stateFolder } from "./browser.js";
+import { OidcStack } from "../dev/oidc-stack.ts";
+import { ROOT } from "../dev/repository.ts";
+import { addPhoto, button, card, deletePhoto, keyOf, loaded, photoNames, signIn, stateFolder } from "./browser.ts";
 
 describe("gallery with OpenID Connect", { timeout: 240_000 }, () => {
   const hosts = new Set<string>();

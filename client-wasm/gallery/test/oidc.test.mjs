@@ -1,4 +1,1 @@
-// Node.js 20 needs a loader for TypeScript.
-import "tsx";
-
-await import("./oidc.spec.js");
+import "./oidc.spec.ts";

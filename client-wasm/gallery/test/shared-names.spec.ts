@@ -7,9 +7,9 @@ import { describe, test } from "node:test";
 
 import type { Page } from "playwright-core";
 
-import { answer, button, go, select, shows, told } from "./browser.js";
-import { DriveFixture } from "./drive-fixture.js";
-import { act, renameSelection, shareSelection } from "./steps.js";
+import { answer, button, go, select, shows, told } from "./browser.ts";
+import { DriveFixture } from "./drive-fixture.ts";
+import { act, renameSelection, shareSelection } from "./steps.ts";
 
 async function answerAbout(page: Page, { name, reply }: { name: string; reply: string }): Promise<void> {
   await page.locator(".question", { hasText: `“${name}” is shared.` }).waitFor();

@@ -8,9 +8,9 @@ import type { Browser, BrowserContextOptions, Page } from "playwright-core";
 
 import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
-import { LocalStack } from "../dev/local-stack.js";
-import { addPhoto, button, card, loaded, photoNames, pickPhoto, screenshot, signInLocally, stateFolder } from "./browser.js";
-import { fillLibrary, visitLibrary } from "./large-library.js";
+import { LocalStack } from "../dev/local-stack.ts";
+import { addPhoto, button, card, loaded, photoNames, pickPhoto, screenshot, signInLocally, stateFolder } from "./browser.ts";
+import { fillLibrary, visitLibrary } from "./large-library.ts";
 import { openSlowSite } from "./slow-site.mjs";
 
 describe("gallery on a slow link", { timeout: 480_000 }, () => {

@@ -2,7 +2,7 @@
 
 import type { Page } from "playwright-core";
 
-import { button, shows } from "./browser.js";
+import { button, shows } from "./browser.ts";
 
 export function trashShows(page: Page, names: readonly string[]): Promise<void> {
   return shows(page, names, "#trash .name");

@@ -8,9 +8,9 @@ import type { Page } from "playwright-core";
 
 import { launchChromium } from "../../../tests/harness/browsers.mjs";
 import { Scope } from "../../../tests/harness/scope.mjs";
-import { LocalStack } from "../dev/local-stack.js";
-import { addPhoto, answer, button, card, deletePhoto, go, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.js";
-import { landscape } from "./photos.js";
+import { LocalStack } from "../dev/local-stack.ts";
+import { addPhoto, answer, button, card, deletePhoto, go, loaded, photoNames, screenshot, signInLocally, stateFolder } from "./browser.ts";
+import { landscape } from "./photos.ts";
 
 const dialog = (page: Page) => page.getByRole("dialog").last();
 const heading = (page: Page, name: string) => page.getByRole("heading", { name }).waitFor();

@@ -5,10 +5,10 @@ import { describe, test } from "node:test";
 
 import type { Locator, Page } from "playwright-core";
 
-import { trashItems } from "../src/trash-items.js";
-import { answer, button, go, screenshot, select, shows, told } from "./browser.js";
-import { DriveFixture } from "./drive-fixture.js";
-import { act, renameSelection, shareSelection, trashShows } from "./steps.js";
+import { trashItems } from "../src/trash-items.ts";
+import { answer, button, go, screenshot, select, shows, told } from "./browser.ts";
+import { DriveFixture } from "./drive-fixture.ts";
+import { act, renameSelection, shareSelection, trashShows } from "./steps.ts";
 
 function row(page: Page, text: string): Locator {
   return page.locator("#trash li", { hasText: text });
