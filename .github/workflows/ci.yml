@@ -15,7 +15,7 @@ permissions:
 
 env:
   # `rust-version` in Cargo.toml.
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   test:
@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 120
     container:
       # xtask/prerequisites names Debian's packages: Ubuntu has its browsers only as snaps. The image brings rustup.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests wait for killed processes to be reaped, browsers need shared memory, and the full-disk tests mount a tmpfs.
       options: --init --shm-size 2g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     steps:
@@ -32,7 +32,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - name: Let git read a checkout that another user owns
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2

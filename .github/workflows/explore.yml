@@ -11,7 +11,7 @@ permissions:
 
 env:
   # `rust-version` in Cargo.toml.
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
   CARGO_INCREMENTAL: "0"
 
 jobs:

@@ -6,9 +6,9 @@
 # Mount the files of `holdfast init` and set HOLDFAST_SECRETS_FILE, as compose.yml does, or set HOLDFAST_ROOT_USER and
 # HOLDFAST_ROOT_PASSWORD, as docs/minio.md does. Without either a standalone node generates a password: see docs/install.md.
 
-FROM docker.io/library/node:22-bookworm-slim AS nodejs
+FROM docker.io/library/node:26-bookworm-slim AS nodejs
 
-FROM docker.io/library/rust:1.95-bookworm AS build
+FROM docker.io/library/rust:1.100-bookworm AS build
 
 # Node.js builds the console, which the binary embeds.
 COPY --from=nodejs /usr/local /opt/nodejs

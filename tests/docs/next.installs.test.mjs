@@ -13,7 +13,7 @@ import { startReceiver } from "./receiver.mjs";
 
 const [route, register] = snippets("docs/webhooks.md", "A Next.js route", ["ts", "sh"]);
 const [installUppy, uploader] = snippets("docs/uppy.md", "In React", ["sh", "tsx"]);
-const TOOLS = "standardwebhooks next@16 react@19 react-dom@19 typescript@5 @types/react@19 @types/node@20";
+const TOOLS = "standardwebhooks next@16 react@19 react-dom@19 typescript@7 @types/react@19 @types/node@26";
 const NEXT = "NEXT_TELEMETRY_DISABLED=1 node_modules/.bin/next";
 const STORE = 'import { Store } from "holdfast"; const store = new Store({ endpoints: "http://127.0.0.1:7070", bucket: "demo" });';
 const FILES = {

@@ -50,15 +50,14 @@ export const vite = appRoute(["vite@8"], async (project, endpoint) => {
   await checkApp("vite build", await serveFolder(project.path("dist")), endpoint);
 });
 
-// webpack-cli 8 needs Node.js 22.
-export const webpack = appRoute(["webpack@5", "webpack-cli@6"], async (project, endpoint) => {
+export const webpack = appRoute(["webpack@5", "webpack-cli@8"], async (project, endpoint) => {
   await project.run(project.path("node_modules/.bin/webpack"), ["--mode", "production", "./main.js"]);
   cpSync(project.path("index.html"), project.path("dist/index.html"));
   await checkApp("webpack", await serveFolder(project.path("dist")), endpoint);
 });
 
 // `next build` also type-checks the application against the package's declarations.
-const NEXT_TOOLS = ["next@16", "react@19", "react-dom@19", "typescript@5", "@types/react@19", "@types/node@20"];
+const NEXT_TOOLS = ["next@16", "react@19", "react-dom@19", "typescript@7", "@types/react@19", "@types/node@26"];
 
 export const next = appRoute(NEXT_TOOLS, async (project, endpoint) => {
   const program = project.path("node_modules/.bin/next");

@@ -386,8 +386,15 @@ export class NodeDouble {
 /** The body arrives in pieces, as from a socket. */
 function grpcResponse(body: BlobPart, headers: Record<string, string> = {}): Response {
   const whole = new Blob([body]);
-  const pieces = Array.from({ length: Math.ceil(whole.size / PIECE_BYTES) }, (_, at) => whole.slice(at * PIECE_BYTES, (at + 1) * PIECE_BYTES));
-  return new Response(new Blob(pieces), { headers: { "content-type": "application/grpc-web+proto", ...headers } });
+  // Node.js streams each part of a Blob in a later turn of the event loop, and the virtual clock would jump meanwhile.
+  const stream = new ReadableStream({
+    async start(controller) {
+      const all = new Uint8Array(await whole.arrayBuffer());
+      for (let at = 0; at < all.length; at += PIECE_BYTES) controller.enqueue(all.slice(at, at + PIECE_BYTES));
+      controller.close();
+    },
+  });
+  return new Response(stream, { headers: { "content-type": "application/grpc-web+proto", ...headers } });
 }
 
 interface Failure {

@@ -1,4 +1,4 @@
-// Runs the binary in place of this process, as far as Node.js 20 allows: it has no exec().
+// Runs the binary as a child that this process stands in for. With exec(), `holdfast dev` could not go on beside it, and a signal to npx would not reach it.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,6 +1,6 @@
 // Decodable pictures of a chosen size in bytes: uncompressed PNGs of a sky, a sun and hills.
 
-import { deflateSync, gzipSync } from "node:zlib";
+import { crc32, deflateSync } from "node:zlib";
 
 const SIGNATURE = Buffer.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a]);
 /** Eight bits for each of red, green and blue; no interlacing. */
@@ -29,9 +29,7 @@ function colourAt(x, y, seed) {
 
 function chunk(type, data) {
   const content = Buffer.concat([Buffer.from(type), data]);
-  // A gzip file ends with its content's CRC-32 and length. `zlib.crc32` needs Node.js 20.15.
-  const gzip = gzipSync(content, { level: 0 });
-  return Buffer.concat([uint32(data.length), content, uint32(gzip.readUInt32LE(gzip.length - 8))]);
+  return Buffer.concat([uint32(data.length), content, uint32(crc32(content))]);
 }
 
 function uint32(value) {
