@@ -74,6 +74,17 @@ async function ofHeaders(t, cluster) {
     }
   });
 
+  await t.test("parameters and form fields that stand for headers may go beyond ASCII", async () => {
+    const admin = { authorization: `Bearer ${cluster.admin.secretAccessKey}` };
+    const city = async () => (await send("GET", `${wire.endpoint}/o${PATH}`, { headers: admin })).headers["x-holdfast-meta-city"];
+    await answers(send("PUT", wire.presign("PUT", `${PATH}?x-amz-meta-city=${encodeURI("Zürich")}`)), "200");
+    assert.equal(decodeURI(await city()), "Zürich");
+    await answers(postForm(await createPresignedPost(s3, { ...NAME, Fields: { "x-amz-meta-city": "Köln" } }), "meow"), "204");
+    assert.equal(decodeURI(await city()), "Köln");
+    const { headers } = await send("GET", wire.presign("GET", `${PATH}?response-content-disposition=${encodeURIComponent("inline; filename=猫")}`));
+    assert.equal(Buffer.from(headers["content-disposition"], "latin1").toString(), "inline; filename=猫");
+  });
+
   await t.test("a + in a copy's source is a space", async () => {
     for (const Key of ["a b", "a+b"]) await s3.putObject({ Bucket, Key, Body: Key });
     for (const [source, key] of [["a+b", "a b"], ["a%2Bb", "a+b"]]) {

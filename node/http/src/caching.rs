@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderValue, Response};
 use node_objects::{ObjectApi, RequestContext, VERSION_GONE};
 
 use super::conditional::{Tags, is_modified, is_modified_since};
-use super::reply::ascii;
+use super::reply::{ascii, utf8};
 
 /// `httpdate` panics from the year 9999 on.
 pub const YEAR_9999_UNIX_MS: u64 = 253_370_764_800_000;
@@ -123,7 +123,7 @@ fn capped(cache_control: &str, max_s: u64) -> String {
 }
 
 pub(crate) fn stored(object: &Object, name: &str) -> Option<HeaderValue> {
-    HeaderValue::from_str(object.headers.get(name)?).ok()
+    utf8(object.headers.get(name)?)
 }
 
 /// `is_pinned`: the URL names the version, so it never stands for other bytes.

@@ -201,8 +201,7 @@ pub(crate) fn content_headers(headers: &mut HeaderMap, object: &Object) {
     }
     // Several ranges have one of their own.
     headers.entry(CONTENT_TYPE).or_insert_with(|| {
-        let content_type = HeaderValue::from_str(&object.content_type);
-        content_type.unwrap_or(HeaderValue::from_static("application/octet-stream"))
+        reply::utf8(&object.content_type).unwrap_or(HeaderValue::from_static("application/octet-stream"))
     });
     headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
 }

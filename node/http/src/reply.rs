@@ -63,6 +63,12 @@ pub fn error(error: &Error) -> Response<Body> {
     response
 }
 
+/// A header value of a user's text, which may go beyond ASCII: `HeaderValue`'s own conversions from text refuse that. `None` if it
+/// has a control character.
+pub fn utf8(text: &str) -> Option<HeaderValue> {
+    HeaderValue::from_bytes(text.as_bytes()).ok()
+}
+
 /// A header value of text that is known to be visible ASCII.
 pub fn ascii(text: String) -> HeaderValue {
     HeaderValue::from_maybe_shared(Bytes::from(text)).expect("the caller passes visible ASCII only")

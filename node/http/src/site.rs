@@ -170,7 +170,7 @@ fn add_headers(headers: &mut HeaderMap, of_path: Vec<(String, String)>, caching:
         if is_skipped || is_type && has_ranges {
             continue;
         }
-        let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) else {
+        let (Ok(name), Some(value)) = (HeaderName::try_from(name), reply::utf8(&value)) else {
             continue;
         };
         if name == VARY || name == http::header::SET_COOKIE {
@@ -192,7 +192,7 @@ fn to_other_slash(uri: &Uri, before: &str, after: &str) -> Response<Body> {
 fn redirect(status: StatusCode, location: &str) -> Response<Body> {
     let mut response = reply::empty(status);
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    response.headers_mut().extend(HeaderValue::from_str(location).map(|value| (LOCATION, value)));
+    response.headers_mut().extend(reply::utf8(location).map(|value| (LOCATION, value)));
     response
 }
 

@@ -2,6 +2,7 @@
 
 use holdfast_core::ids::BucketName;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, request};
+use node_http::reply::utf8;
 use node_objects::RequestContext;
 use node_s3_formats::cors::{ATTRIBUTE, METHODS, stored};
 use s3s::dto::*;
@@ -95,9 +96,7 @@ pub(crate) async fn headers(
         ),
     ];
     let present = values.into_iter().filter(|(_, value)| !value.is_empty());
-    headers.extend(present.filter_map(|(name, value)| {
-        Some((HeaderName::from_static(name), HeaderValue::from_str(value).ok()?))
-    }));
+    headers.extend(present.filter_map(|(name, value)| Some((HeaderName::from_static(name), utf8(value)?))));
     Ok(headers)
 }
 

@@ -12,7 +12,7 @@ use http_body_util::StreamBody;
 use node_http::caching::{limit_age, make_private};
 use node_http::range::content_range;
 use node_http::read::{HASH, charge_for, hex};
-use node_http::reply::ascii;
+use node_http::reply::{ascii, utf8};
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
 
@@ -211,9 +211,8 @@ fn representation(call: &Call, object: &Object) -> S3Result<HeaderMap> {
         if let Some(value) = asked.or(stored.map(String::as_str)) {
             headers.insert(
                 name,
-                value
-                    .parse()
-                    .map_err(|_| s3_error!(InvalidArgument, "response-{name} is not a header value"))?,
+                utf8(value)
+                    .ok_or_else(|| s3_error!(InvalidArgument, "response-{name} is not a header value"))?,
             );
         }
     }

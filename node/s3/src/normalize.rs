@@ -4,7 +4,8 @@ use bytes::Bytes;
 use holdfast_core::headers::STORED_HEADERS;
 use http::header::{AUTHORIZATION, RANGE};
 use http::uri::PathAndQuery;
-use http::{HeaderMap, HeaderName, HeaderValue, request};
+use http::{HeaderMap, HeaderName, request};
+use node_http::reply::utf8;
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use s3s::dto::{Range, Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
@@ -88,7 +89,7 @@ pub(crate) fn lift_parameters(headers: &mut HeaderMap, parameters: &Parameters) 
             amz_name(name).is_some_and(|rest| !OF_SIGNATURE.iter().any(|own| own.eq_ignore_ascii_case(rest)));
         // The JavaScript SDK presigns uploads with the checksum of an empty body.
         if is_header && !(name.eq_ignore_ascii_case("x-amz-checksum-crc32") && value == "AAAAAA==") {
-            let (Ok(header), Ok(value)) = (HeaderName::try_from(name), HeaderValue::from_str(value)) else {
+            let (Ok(header), Some(value)) = (HeaderName::try_from(name), utf8(value)) else {
                 return Err(s3_error!(InvalidArgument, "the parameter {name:?} is not a valid header"));
             };
             headers.entry(header).or_insert(value);
@@ -102,7 +103,7 @@ pub(crate) fn latin1_to_utf8(headers: &mut HeaderMap) -> bool {
     let mut has_any = false;
     for value in headers.values_mut().filter(|value| str::from_utf8(value.as_bytes()).is_err()) {
         let text = String::from_iter(value.as_bytes().iter().copied().map(char::from));
-        (*value, has_any) = (text.parse().expect("only bytes above ASCII have changed"), true);
+        (*value, has_any) = (utf8(&text).expect("only bytes above ASCII have changed"), true);
     }
     has_any
 }
@@ -132,7 +133,7 @@ fn amz_name(name: &str) -> Option<&str> {
 /// Removes the header if `change` gives no value. A repeated one stays, for s3s to refuse.
 fn rewrite(headers: &mut HeaderMap, name: &'static str, change: impl FnOnce(&str) -> Option<String>) {
     let Some(old) = text(headers, name).filter(|_| headers.get_all(name).iter().count() == 1) else { return };
-    match change(old).and_then(|new| new.parse().ok()) {
+    match change(old).and_then(|new| utf8(&new)) {
         Some(new) => headers.insert(name, new),
         None => headers.remove(name),
     };

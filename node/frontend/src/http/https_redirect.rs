@@ -50,5 +50,5 @@ fn location<B>(request: &Request<B>, https_port: u16) -> Option<HeaderValue> {
     let port = if https_port == HTTPS_PORT { String::new() } else { format!(":{https_port}") };
     let path =
         request.uri().path_and_query().map(|path| path.as_str()).filter(|path| path.starts_with('/'))?;
-    HeaderValue::try_from(format!("https://{}{port}{path}", authority.host())).ok()
+    reply::utf8(&format!("https://{}{port}{path}", authority.host()))
 }

@@ -68,7 +68,7 @@ mod tests {
 
     fn of(text: &str) -> Result<Duration, Code> {
         let mut headers = HeaderMap::new();
-        headers.insert("grpc-timeout", text.parse().unwrap());
+        headers.insert("grpc-timeout", node_http::reply::utf8(text).unwrap());
         let now = Instant::now();
         deadline_of(&headers, now).map(|at| at - now).map_err(|error| error.code)
     }

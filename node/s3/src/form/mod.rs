@@ -7,6 +7,7 @@ use holdfast_core::headers::STORED_HEADERS;
 use holdfast_core::ids::BucketName;
 use http::header::{CONTENT_TYPE, LOCATION};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, request};
+use node_http::reply::{ascii, utf8};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use s3s::dto::{PostResponse, Tagging};
 use s3s::{HttpResponse, S3Result, s3_error};
@@ -89,14 +90,14 @@ impl Form {
             &*text(response.headers(), "etag").unwrap_or_default().to_owned(),
         );
         *response.status_mut() = self.status;
-        response.headers_mut().extend(HeaderValue::from_str(&self.location).map(|url| (LOCATION, url)));
+        response.headers_mut().extend(utf8(&self.location).map(|url| (LOCATION, url)));
         if let Some(url) = &self.redirect {
             let (url, fragment) = url.split_at(url.find('#').unwrap_or(url.len()));
             let query = form_urlencoded::Serializer::new(String::new())
                 .extend_pairs([("bucket", bucket), ("key", key), ("etag", etag)])
                 .finish();
             let location = [url, if url.contains('?') { "&" } else { "?" }, &query, fragment].concat();
-            response.headers_mut().insert(LOCATION, node_http::reply::ascii(location));
+            response.headers_mut().insert(LOCATION, ascii(location));
             *response.status_mut() = StatusCode::SEE_OTHER;
         } else if self.status == StatusCode::CREATED {
             let xml = to_xml(&PostResponse {
@@ -139,7 +140,7 @@ fn headers_of(fields: &Fields) -> S3Result<HeaderMap> {
             }
             _ => continue,
         };
-        let (Ok(name), Ok(value)) = (HeaderName::try_from(name), value.parse()) else {
+        let (Ok(name), Some(value)) = (HeaderName::try_from(name), utf8(&value)) else {
             return Err(s3_error!(InvalidArgument, "the field {field:?} is not a valid header"));
         };
         headers.entry(name).or_insert(value);

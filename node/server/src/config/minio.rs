@@ -265,7 +265,8 @@ impl Variables {
                 .filter(|url| url.starts_with("http://") || url.starts_with("https://"))
                 .ok_or_else(|| fault("ENDPOINT", "a URL"))?;
             let header = token.map(|token| {
-                HeaderValue::try_from(if token.contains(' ') { token } else { format!("Bearer {token}") })
+                let text = if token.contains(' ') { token } else { format!("Bearer {token}") };
+                HeaderValue::from_bytes(text.as_bytes())
             });
             let mut authorization = header.transpose().map_err(|_| fault("AUTH_TOKEN", "one line"))?;
             authorization.iter_mut().for_each(|value| value.set_sensitive(true));
