@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { buildSync } from "esbuild";
-import { API, SignatureKind, SymbolFlags } from "typescript/unstable/sync";
+import { API, SignatureKind, SymbolFlags } from "typescript/sync";
 
 const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
 const isOurs = (declaration) => declaration?.path.toLowerCase().startsWith(join(PACKAGE, "dist/").toLowerCase());
@@ -17,7 +17,7 @@ const isOurs = (declaration) => declaration?.path.toLowerCase().startsWith(join(
 export function readNames() {
   const api = new API({ cwd: PACKAGE });
   try {
-    const [{ program, checker }] = api.updateSnapshot({ openProjects: [join(PACKAGE, "released/tsconfig.json")] }).getProjects();
+    const [{ program, checker }] = api.createSnapshot({ openProjects: [join(PACKAGE, "released/tsconfig.json")] }).getProjects();
     const types = new Types(checker);
     const read = (target) => {
       if (typeof target !== "string") return nodeOf(Object.entries(target).map(([name, inner]) => [name, read(inner)]));

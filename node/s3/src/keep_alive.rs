@@ -56,13 +56,18 @@ mod tests {
         for (may_begin, status, padding) in [(true, 200, "  "), (false, 400, "")] {
             let late = async {
                 tokio::time::sleep(Duration::from_secs(17)).await;
-                s3s::s3_error!(InvalidPart).to_http_response().unwrap()
+                s3s::s3_error!(InvalidPart, "late").to_http_response().unwrap()
             };
             let response = respond(Box::pin(late), || may_begin).await;
             assert_eq!(response.status(), status);
             assert_eq!(
                 response.collect().await.unwrap().to_bytes(),
-                [DECLARATION, padding.as_bytes(), b"<Error><Code>InvalidPart</Code></Error>"].concat()
+                [
+                    DECLARATION,
+                    padding.as_bytes(),
+                    b"<Error><Code>InvalidPart</Code><Message>late</Message></Error>"
+                ]
+                .concat()
             );
         }
     }

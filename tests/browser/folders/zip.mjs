@@ -22,7 +22,7 @@ export const scenarios = {
     assert(large.equals(files.large));
     assert.deepEqual(reports.at(-1), { loaded: large.length + 4, files: 4 });
     assert.deepEqual(Object.keys(await unpacked(zip(ann, "a/", { only: ["a/sub/", await ann.head("a/sub/x:y")] }))), ["sub/x_y"]);
-    assert.deepEqual(await unpacked(zip(ann, "none/")), {});
+    assert.deepEqual(Object.keys(await unpacked(zip(ann, "none/"))), []);
 
     const end = new AbortController();
     await assert.rejects(buffer(zip(ann, "a/", { signal: end.signal, onProgress: ({ loaded }) => loaded > 4 && end.abort() })), { name: "AbortError" });
