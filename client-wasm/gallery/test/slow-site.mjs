@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { build, preview } from "vite";
 
 import { Link } from "../../../tests/harness/link.mjs";
-import { ROOT } from "../dev/repository.js";
+import { ROOT } from "../dev/repository.ts";
 
 /** Unshaped until a direction's `bitsPerSecond` is set. Tokens bypass the link, like those of a real provider. */
 export async function openSlowSite(nodeUrl, folder) {
