@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -163,6 +164,14 @@ async fn what_no_record_names_goes() {
     crate::engines::until("nothing stays of what was deleted", || files().is_empty()).await;
 }
 
+/// Corrupts a file in place, as a disk does. Rewriting it would let a running node see it truncated.
+fn flip_bit(path: &Path, offset: usize) {
+    let file = fs::File::options().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, offset as u64).unwrap();
+    file.write_all_at(&[byte[0] ^ 4], offset as u64).unwrap();
+}
+
 /// A replica's file is damaged, or gone: whoever reads gets the right bytes, and the replica is mended.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_bytes_are_never_read_and_mended() {
@@ -170,9 +179,7 @@ async fn damaged_bytes_are_never_read_and_mended() {
     let film = Film::on_all(&cluster).await;
     let path = cluster.members[1].folder().join("uploads").join(UploadId(1).to_string());
     let whole = fs::read(&path).unwrap();
-    let mut damaged = whole.clone();
-    damaged[CHUNK_BYTES as usize + 5] ^= 1;
-    fs::write(&path, &damaged).unwrap();
+    flip_bit(&path, CHUNK_BYTES as usize + 5);
     film.is_mended(&cluster, &path, &whole).await;
     fs::remove_file(&path).unwrap();
     film.is_mended(&cluster, &path, &whole).await;
@@ -409,9 +416,7 @@ async fn a_scrub_mends_what_nobody_reads() {
     for at in
         [7, 2 * CHUNK_BYTES as usize + 5, size - 1, size + 3, size + 200, whole.len() - 4200, whole.len() - 1]
     {
-        let mut damaged = fs::read(file_of(b)).unwrap();
-        damaged[at] ^= 4;
-        fs::write(file_of(b), damaged).unwrap();
+        flip_bit(&file_of(b), at);
         crate::engines::until("it is mended", || fs::read(file_of(b)).unwrap() == whole).await;
     }
 }
