@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { Issuer } from "../harness/issuer.mjs";
+import { freePort } from "../harness/ports.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, Server, USER_RULES } from "../harness/server.mjs";
 import { addUser, issuerReads, mcAdmin, reads } from "../mirror/accounts.mjs";
@@ -66,6 +67,26 @@ test("an issuer that a cluster with another data key has deleted is not restored
   const target = await Server.start(scope, "target", { secrets: successor.secrets });
   await target.cli.run("restore", "backup", `--generation=${generation}`);
   assert.deepEqual((await target.json("issuer", "list")).map(({ name }) => name), ["kept"]);
+});
+
+test("a hook that was deleted and set again is restored, unlike one that stayed deleted or came later", async (t) => {
+  const [source, target] = await startSites(Scope.of(t));
+  await source.put("docs/file", "x");
+  const unused = `http://127.0.0.1:${await freePort()}`;
+  const setHook = (name, path) => source.cli.run("hook", "set", name, "--bucket=docs", `--url=${unused}/${path}`);
+  for (const name of ["deleted", "set-again"]) await setHook(name, "old");
+  const { generation } = await source.json("backup", "backup");
+  for (const name of ["deleted", "set-again"]) await source.cli.run("hook", "delete", name);
+  await source.cli.run("backup", "backup");
+  for (const name of ["later", "set-again"]) await setHook(name, "new");
+  await source.cli.run("backup", "backup");
+
+  await target.cli.run("restore", "backup", `--generation=${generation}`);
+  const hooks = await target.json("hook", "list");
+  assert.deepEqual(
+    hooks.map(({ name, url }) => ({ name, url })),
+    [{ name: "set-again", url: `${unused}/new` }],
+  );
 });
 
 test("with a backup from after a rollback", async (t) => {

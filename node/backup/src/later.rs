@@ -56,13 +56,15 @@ impl Chosen {
     /// `trusted`: the generation whose credentials the operator has asked for. Those after it give only their removals.
     pub(crate) fn read(archive: &dyn Archive, trusted: Option<&str>) -> Result<Self, Error> {
         let settings = Settings::parse(&archive.settings()?)?;
+        // Only these hooks are restored. One later generation may remove a hook, and the next set it again.
+        let own_hooks = settings.hooks.clone();
         let mut chosen = Self { settings, credentials_from: None, doubt: None };
         let own_era = archive.summary().lineage.as_ref().map_or(0, |lineage| lineage.era);
         let has_era = archive.summary().lineage.is_some();
         let mut era = own_era;
         let mut is_settled = trusted == Some(archive.name());
         for later in archive.later()?.filter(|it| it.scope.as_str().is_empty()) {
-            let settings = match later.settings.and_then(|json| Settings::parse(&json)) {
+            let mut settings = match later.settings.and_then(|json| Settings::parse(&json)) {
                 Ok(settings) => settings,
                 Err(error) => {
                     chosen.doubt = Some(error.to_string());
@@ -94,6 +96,7 @@ impl Chosen {
                         later.name
                     ));
                 }
+                settings.hooks.retain(|name, _| own_hooks.contains_key(name));
                 chosen.settings.take_credentials(settings);
                 is_settled = trusted == Some(&later.name);
             }
@@ -142,7 +145,6 @@ impl Settings {
             }
         }
         later.keys.retain(|id, _| !self.removed.contains_key(&format!("key {id}")));
-        later.hooks.retain(|name, _| self.hooks.contains_key(name));
         self.take_removals(&later);
         let has_forgotten = later.has_forgotten();
         let mut taken = Vec::new();
