@@ -15,10 +15,12 @@ import { GITHUB, StandInRelease, TARGETS } from "./stand-in-release.mjs";
 const SCRIPTS = join(REPOSITORY, "xtask/publish");
 const PACKAGES = [...PLATFORM_PACKAGES, "holdfast", "holdfast-server"];
 const IDENTICAL = "already published, identical";
+const STAGED = "staged: not public until a maintainer runs `npm stage approve`";
 
 const project = new Project();
 after(project.remove);
-await project.npmInstall(["--ignore-scripts", "verdaccio@6.8.0"]);
+// No stable version has staging.
+await project.npmInstall(["--ignore-scripts", "verdaccio@9.0.0-next-9.31"]);
 const npm = await startNpmRegistry(project);
 const oci = await startOciRegistry(project);
 
@@ -154,6 +156,36 @@ test("neither a pre-release nor a fix of an older series becomes latest", async 
   }
 });
 
+test("a registry with staging has the packages only once they are approved", async () => {
+  const registry = await startNpmRegistry(project, { hasStaging: true });
+  const settings = { ...ONLY_NPM, NPM_REGISTRY: registry.url, NPM_TOKEN: registry.maintainer };
+  project.write("staging.npmrc", `${registry.url.replace("http:", "")}:_authToken=${registry.maintainer}\n`);
+  const isolation = [`--registry=${registry.url}`, "--userconfig=staging.npmrc", `--cache=${project.path(".npm")}`];
+  /** @param {string[]} args */
+  const stage = (...args) => project.run("npm", ["stage", ...args, ...isolation]);
+  const release = standIn("1.0.0");
+
+  const partial = await publish(release, { ...settings, NPM_TOKEN: registry.limited });
+  assert.deepEqual(partial.results.slice(2, -1), Array(5).fill(STAGED), partial.stderr);
+  assert.equal(partial.code, 1);
+  const rerun = await publish(release, settings);
+  assert.equal(rerun.code, 0, rerun.stderr);
+  assert.deepEqual(rerun.results.slice(2), Array(6).fill(STAGED));
+  assert.equal(rerun.stdout.match(/^::warning title=Not published::npm .* was staged/gm)?.length, 6);
+  for (const name of PACKAGES) assert.equal((await packument(name, registry)).versions?.["1.0.0"], undefined);
+
+  const otherClient = standIn("1.0.0");
+  otherClient.writeTarball("holdfast", { description: "another build" });
+  await assertRefused(otherClient, /npm holdfast@1.0.0 is already staged with different content/, settings);
+
+  /** @type {{ id: string, packageName: string }[]} */
+  const staged = JSON.parse(await stage("list", "--json"));
+  assert.deepEqual(staged.map(({ packageName }) => packageName).sort(), [...PACKAGES].sort());
+  for (const { id } of staged) await stage("approve", id);
+  for (const name of PACKAGES) assert.deepEqual((await packument(name, registry))["dist-tags"], { latest: "1.0.0" });
+  assert.deepEqual((await publish(standIn("1.0.0"), settings)).results.slice(2), Array(6).fill(IDENTICAL));
+});
+
 test("the repository's own npm packages are fit to publish", async () => {
   const release = standIn(VERSION);
   const client = project.path("client");
@@ -225,8 +257,8 @@ async function assertUnpublished(version) {
 }
 
 /** @param {string} name */
-async function packument(name) {
-  return (await fetch(`${npm.url}${name}`)).json();
+async function packument(name, registry = npm) {
+  return (await fetch(`${registry.url}${name}`)).json();
 }
 
 /** @param {string} path */

@@ -13,13 +13,15 @@ const PASSWORD_HASH = "$2a$04$I0M7X6AnNbEQLQLLt.DyZu1lfaDtE9EHzmGkfX6B5YOEwJsKFo
 /**
  * Returns the URL, and the tokens of `maintainer` and of `limited`, who may publish everything except the launcher.
  * @param {Project} project A project with verdaccio installed.
+ * @param {{ hasStaging?: boolean }} options With staging, as at npm's own registry, a version can wait for approval.
  */
-export async function startNpmRegistry(project) {
+export async function startNpmRegistry(project, { hasStaging = false } = {}) {
   const url = await freeUrl();
   const config = {
     storage: `npm-${url.port}`,
     auth: { htpasswd: { file: `npm-${url.port}.htpasswd` } },
     web: { enable: false },
+    flags: { stage: hasStaging },
     max_body_size: "100mb",
     packages: { "holdfast-server": { access: "$all", publish: "maintainer" }, "**": { access: "$all", publish: "$authenticated" } },
   };

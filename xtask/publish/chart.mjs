@@ -46,6 +46,7 @@ export function chartArtifact(release, image) {
     publish() {
       run("helm", ["push", archive, `oci://${posix.dirname(repository.name)}`, ...options]);
       if (!isPublishedIdentical()) throw new Error(`${name} differs from the chart that was pushed`);
+      return "published";
     },
   };
 }

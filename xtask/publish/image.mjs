@@ -35,6 +35,7 @@ export function imageArtifact(release) {
       repository.push(layout, release.version);
       const published = repository.digest(release.version);
       if (published !== digest) throw new Error(`${name} has the digest ${published} after the push, not ${digest}`);
+      return "published";
     },
   };
 }

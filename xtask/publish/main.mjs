@@ -18,6 +18,12 @@ import { setting } from "./release.mjs";
 const USAGE = "usage: node xtask/publish/main.mjs --packages DIR [--version VERSION] [--publish]";
 /** SemVer without build metadata, which npm drops and an OCI tag cannot hold. */
 const VERSION = /^\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?$/;
+/** The report's text for each outcome, and for each finding that leaves nothing to do. */
+const RESULTS = {
+  published: "published",
+  identical: "already published, identical",
+  staged: "staged: not public until a maintainer runs `npm stage approve`",
+};
 
 /** The result of each artifact so far, in the order of publication. @type {Map<string, string>} */
 const results = new Map();
@@ -50,8 +56,7 @@ async function main() {
   for (const artifact of await absentOnes(artifacts)) {
     results.set(artifact.name, "failed: it may or may not have arrived");
     console.error(`Publishing ${artifact.name}`);
-    artifact.publish();
-    results.set(artifact.name, "published");
+    results.set(artifact.name, RESULTS[artifact.publish()]);
   }
 }
 
@@ -66,7 +71,7 @@ async function absentOnes(artifacts) {
       results.set(name, "not attempted");
       absent.push(artifact);
     } else {
-      results.set(name, finding === "identical" ? "already published, identical" : `skipped: ${finding.skipReason}`);
+      results.set(name, typeof finding === "string" ? RESULTS[finding] : `skipped: ${finding.skipReason}`);
     }
   }
   return absent;
@@ -82,8 +87,8 @@ function report(failure) {
   const rows = [...results].map(([name, result]) => `| \`${name}\` | ${result} |\n`);
   const table = rows.length > 0 ? `| Artifact | Result |\n|---|---|\n${rows.join("")}` : "Nothing was published.\n";
   appendFileSync(summary, `## Registries\n\n${table}${failure ? `\n\`\`\`\n${failure}\n\`\`\`\n` : ""}`);
-  // The job is green after a skip, so an annotation says what the colour does not.
+  // The job is green after skipping or staging, so an annotation says what the colour does not.
   for (const [name, result] of results) {
-    if (result.startsWith("skipped")) console.log(`::warning title=Not published::${name} was ${result}`);
+    if (/^(skipped|staged)/.test(result)) console.log(`::warning title=Not published::${name} was ${result}`);
   }
 }

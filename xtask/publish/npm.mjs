@@ -1,4 +1,5 @@
 // The npm packages. The tarballs are published as they were built and tested, so a rerun can compare their hashes.
+// A registry that offers staging gets them staged, because npm's own lets a token do no more than that.
 
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -7,16 +8,19 @@ import { join, posix } from "node:path";
 import { conflict, isLoopback, run, setting, skipReasonOf } from "./release.mjs";
 import { repositoryUrl } from "./repository.mjs";
 
-/** @import { Artifact, Release } from "./release.mjs" */
+/** @import { Artifact, Outcome, Release } from "./release.mjs" */
 
 /**
  * @typedef {{ name: string, file: string, dependencies: Record<string, string> }} Tarball
  * @typedef {{ "dist-tags"?: Record<string, string>, versions?: Record<string, { dist: { integrity?: string } }> }} Packument
+ * @typedef {{ items: { version: string, shasum: string }[] }} Staging
  */
 
 const CLIENT = "holdfast";
 const LAUNCHER = "holdfast-server";
 const LOOKUP_TIMEOUT_MS = 60_000;
+/** npm's largest page. If a package has more staged versions and ours is among the rest, staging it again fails. */
+const STAGED_VERSIONS_MAX = 100;
 
 /**
  * The packages in the order of publication: the launcher is installable only once all of its binaries are.
@@ -44,6 +48,7 @@ export function npmArtifacts(release) {
   return tarballs.map((tarball) => {
     const name = `npm ${tarball.name}@${release.version}`;
     let tag = "";
+    let isStaged = false;
     return {
       name,
       skipReason,
@@ -54,13 +59,20 @@ export function npmArtifacts(release) {
           if (published.dist.integrity !== integrity(tarball.file)) throw conflict(name);
           return "identical";
         }
+        const staging = await stagingOf(registry, tarball.name);
+        const staged = staging?.items.find(({ version }) => version === release.version);
+        if (staged) {
+          if (staged.shasum !== shasum(tarball.file)) throw stagedConflict(name);
+          return "staged";
+        }
+        isStaged = staging !== undefined;
         // A registry makes a package's first version `latest`, whatever tag it is published with.
         const first = isPrerelease && (await firstRelease());
         if (first) return { skipReason: `a pre-release would become \`latest\`, because ${first} has no version yet` };
         tag = distTag(release.version, known["dist-tags"] ?? {});
         return "absent";
       },
-      publish: () => publish({ file: tarball.file, tag, registry, work: release.work }),
+      publish: () => publish({ file: tarball.file, tag, isStaged, registry, work: release.work }),
     };
   });
 }
@@ -105,20 +117,43 @@ function registryUrl() {
 
 /** @param {string} registry @param {string} name @returns {Promise<Packument>} */
 async function packument(registry, name) {
-  const headers = { authorization: `Bearer ${setting("NPM_TOKEN")}` };
   // npm's own `write=true` bypasses the registry's cache, which may predate the failed attempt.
-  const response = await fetch(`${registry}${name}?write=true`, { headers, signal: AbortSignal.timeout(LOOKUP_TIMEOUT_MS) }).catch((error) => {
+  return (await lookUp(registry, `${name}?write=true`)) ?? {};
+}
+
+/**
+ * The package's versions that await approval. Undefined if the registry has no staging.
+ * @param {string} registry @param {string} name @returns {Promise<Staging | undefined>}
+ */
+function stagingOf(registry, name) {
+  return lookUp(registry, `-/stage?package=${name}&perPage=${STAGED_VERSIONS_MAX}`);
+}
+
+/** Returns the answer's JSON, or undefined after a 404. @param {string} registry @param {string} path */
+async function lookUp(registry, path) {
+  const headers = { authorization: `Bearer ${setting("NPM_TOKEN")}` };
+  const response = await fetch(`${registry}${path}`, { headers, signal: AbortSignal.timeout(LOOKUP_TIMEOUT_MS) }).catch((error) => {
     throw new Error(`cannot reach ${registry}: ${error.cause?.message ?? error.message}`);
   });
   const body = await response.text();
-  if (response.status === 404) return {};
-  if (!response.ok) throw new Error(`${registry} answered ${response.status} for ${name}`);
+  if (response.status === 404) return undefined;
+  if (!response.ok) throw new Error(`${registry} answered ${response.status} for ${path}`);
   return JSON.parse(body);
 }
 
 /** @param {string} file */
 function integrity(file) {
   return `sha512-${createHash("sha512").update(readFileSync(file)).digest("base64")}`;
+}
+
+/** The only hash that a registry lists for a staged version. @param {string} file */
+function shasum(file) {
+  return createHash("sha1").update(readFileSync(file)).digest("hex");
+}
+
+/** @param {string} name */
+function stagedConflict(name) {
+  return new Error(`${name} is already staged with different content. Rerun the run that staged it, or remove it with \`npm stage reject\``);
 }
 
 /**
@@ -133,12 +168,14 @@ function distTag(version, tags) {
   return isOlder ? `${tag}-${version.split(".", 2).join(".")}` : tag;
 }
 
-/** @param {{ file: string, tag: string, registry: string, work: string }} options */
-function publish({ file, tag, registry, work }) {
+/** @param {{ file: string, tag: string, isStaged: boolean, registry: string, work: string }} options @returns {Outcome} */
+function publish({ file, tag, isStaged, registry, work }) {
   const config = join(work, "npmrc");
   // npm expands the variable, so the token is neither in a file nor in the arguments.
   writeFileSync(config, `${registry.replace(/^https?:/, "")}:_authToken=\${NPM_TOKEN}\n`);
   const isolation = [`--userconfig=${config}`, `--cache=${join(work, "npm")}`, "--ignore-scripts", "--no-update-notifier"];
-  const args = ["publish", file, `--registry=${registry}`, `--tag=${tag}`, "--access=public", "--dry-run=false", "--loglevel=warn"];
+  const command = isStaged ? ["stage", "publish"] : ["publish"];
+  const args = [...command, file, `--registry=${registry}`, `--tag=${tag}`, "--access=public", "--dry-run=false", "--loglevel=warn"];
   run("npm", [...args, ...isolation], { cwd: work, env: { NPM_TOKEN: setting("NPM_TOKEN") } });
+  return isStaged ? "staged" : "published";
 }

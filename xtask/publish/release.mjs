@@ -15,10 +15,12 @@ import { spawnSync } from "node:child_process";
  * @property {string} name
  * @property {string | undefined} skipReason Why it is not to be published, if that is known without asking the registry.
  * @property {() => Promise<Finding>} look Only reads the registry. Throws if the version is there with other content.
- * @property {() => void} publish Runs only after `look` found "absent".
+ * @property {() => Outcome} publish Runs only after `look` found "absent".
  */
 
-/** @typedef {"absent" | "identical" | { skipReason: string }} Finding */
+/** @typedef {"absent" | "identical" | "staged" | { skipReason: string }} Finding */
+
+/** @typedef {"published" | "staged"} Outcome A staged version is in the registry, but hidden until a maintainer approves it. */
 
 /** Each program is handed only the credential that it needs. */
 const SECRETS = ["NPM_TOKEN", "IMAGE_PASSWORD", "CHART_PASSWORD"];
