@@ -23,14 +23,19 @@ jobs:
   build:
     name: ${{ matrix.platform }}
     runs-on: ${{ matrix.runner }}
+    container:
+      # Without an image, the job runs on the runner itself.
+      image: ${{ matrix.container }}
+      # Assembling Holdfast's image mounts file systems.
+      options: --init --privileged
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
         include:
-          # A binary needs at least its builder's glibc. Ubuntu 22.04 has 2.35, which also suits Debian 12.
-          - { platform: linux-x64, runner: ubuntu-22.04, routes: archive deb node }
-          - { platform: linux-arm64, runner: ubuntu-22.04-arm, routes: archive deb node }
+          # A binary needs at least its builder's glibc, and Holdfast's image is Debian 12.
+          - { platform: linux-x64, runner: ubuntu-24.04, container: "rust:1.100-bookworm", routes: archive deb node }
+          - { platform: linux-arm64, runner: ubuntu-24.04-arm, container: "rust:1.100-bookworm", routes: archive deb node }
           - { platform: darwin-x64, runner: macos-15-intel, routes: archive node }
           - { platform: darwin-arm64, runner: macos-15, routes: archive node }
     steps:
@@ -50,18 +55,15 @@ jobs:
         run: echo JEMALLOC_SYS_WITH_LG_PAGE=16 >> "$GITHUB_ENV"
       - name: Install the tools that assemble the image
         if: runner.os == 'Linux'
-        run: sudo apt-get update && sudo apt-get install -y debian-archive-keyring mmdebstrap podman uidmap
+        run: apt-get update && apt-get install -y --no-install-recommends mmdebstrap podman runc
+      - name: Let git read a checkout that another user owns
+        if: runner.os == 'Linux'
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - name: Name this repository in the npm packages
         run: node xtask/publish/name-repository.mjs client-wasm/js/package.json client-wasm/server/package.json
       - run: cargo xtask dist
       - name: Install the packages, and do a put and a get
         run: node tests/install/run.mjs ${{ matrix.routes }}
-      - name: Run the images, which needs root
-        if: matrix.platform == 'linux-x64'
-        run: sudo env "PATH=$PATH" node tests/install/run.mjs image
-      - name: Run the image, without the checks that need Chromium
-        if: matrix.platform == 'linux-arm64'
-        run: sudo tests/install/image.sh target/packages/*.oci.tar
       - name: Keep one copy of the platform-independent tarballs
         if: matrix.platform != 'linux-x64'
         run: rm target/packages/holdfast-[0-9]*.tgz target/packages/holdfast-server-[0-9]*.tgz
@@ -71,9 +73,44 @@ jobs:
           path: target/packages/holdfast*
           if-no-files-found: error
 
+  # Outside the builds' container, in which Podman could not set up its cgroups.
+  images:
+    name: images (${{ matrix.platform }})
+    needs: build
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { platform: linux-x64, runner: ubuntu-24.04 }
+          - { platform: linux-arm64, runner: ubuntu-24.04-arm }
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
+      - uses: actions/download-artifact@v5
+        with:
+          name: ${{ matrix.platform }}
+          path: target/packages
+      - name: Install Podman
+        run: sudo apt-get update && sudo apt-get install -y podman
+      - name: Run the images, which needs root
+        if: matrix.platform == 'linux-x64'
+        run: |
+          npm ci --ignore-scripts --prefix client-wasm/js
+          (cd target/packages && sha256sum holdfast* > SHA256SUMS)
+          sudo env "PATH=$PATH" node tests/install/run.mjs image
+      - name: Run the image, without the checks that need Chromium
+        if: matrix.platform == 'linux-arm64'
+        run: sudo tests/install/image.sh target/packages/*.oci.tar
+
   release:
     if: github.event_name == 'push'
-    needs: build
+    needs: images
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -98,8 +135,8 @@ jobs:
   registries:
     name: registries (results in the summary)
     # After the draft, which refuses another build of the same tag. A manual run has no draft.
-    needs: [build, release]
-    if: ${{ !cancelled() && needs.build.result == 'success' && (needs.release.result == 'success' || github.event_name != 'push') }}
+    needs: [images, release]
+    if: ${{ !cancelled() && needs.images.result == 'success' && (needs.release.result == 'success' || github.event_name != 'push') }}
     # The runner's image has skopeo and Helm. Nothing is installed in the job that holds the credentials.
     runs-on: ubuntu-24.04
     timeout-minutes: 30
