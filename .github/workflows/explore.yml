@@ -30,7 +30,7 @@ jobs:
           cargo run --release --locked -p sim -- explore --seeds "$first..$((first + 1000000))" --mode mixed --minutes 60 --all
       - name: Keep the failing plans
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: sim-failures
           path: target/sim-failures

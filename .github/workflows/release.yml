@@ -67,7 +67,7 @@ jobs:
       - name: Keep one copy of the platform-independent tarballs
         if: matrix.platform != 'linux-x64'
         run: rm target/packages/holdfast-[0-9]*.tgz target/packages/holdfast-server-[0-9]*.tgz
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.platform }}
           path: target/packages/holdfast*
@@ -92,7 +92,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: ${{ matrix.platform }}
           path: target/packages
@@ -119,7 +119,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           path: packages
           merge-multiple: true
@@ -153,7 +153,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           path: packages
           merge-multiple: true
