@@ -41,7 +41,7 @@ COPY --from=build /out/THIRD-PARTY-NOTICES /usr/share/doc/holdfast/
 # For scripts that call the program `node`. Running it shows that the image has its libraries.
 RUN ln -s holdfast /usr/local/bin/node && /usr/local/bin/node --version
 
-# MinIO's and Bitnami's program names, and their users' usual data folders: a new named volume takes its owner from the image.
+# MinIO's and Bitnami's program names, and their users' usual data directories: a new named volume takes its owner from the image.
 COPY --chmod=755 docs/deploy/entrypoint.sh /usr/bin/docker-entrypoint.sh
 COPY --chmod=755 docs/deploy/mc.sh /usr/bin/mc
 COPY --chmod=644 docs/deploy/mc-anonymous.sh /usr/bin/mc-anonymous.sh
@@ -51,7 +51,7 @@ RUN for name in /usr/bin/minio /opt/bin/minio /opt/bitnami/scripts/minio/run.sh;
     && install -d -m 0770 -o holdfast -g root /data /data1 /data2 /data3 /data4 /export /minio_data /mnt/data /bitnami/minio/data
 
 # Set the addresses that reach the container from outside with --client-advertise and --peer-advertise.
-# mc keeps its aliases in /tmp, because a service's `user` has no home, and the home of `holdfast` is a data folder.
+# mc keeps its aliases in /tmp, because a service's `user` has no home, and the home of `holdfast` is a data directory.
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     MC_CONFIG_DIR=/tmp/.mc \
     HOLDFAST_GENERATE_CREDENTIALS=true \

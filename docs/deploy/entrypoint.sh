@@ -1,5 +1,5 @@
 #!/bin/bash
-# The image's entry point, and its `minio`. Runs holdfast, and warns if the folders of `server` are not on volumes.
+# The image's entry point, and its `minio`. Runs holdfast, and warns if the directories of `server` are not on volumes.
 
 # Whether a path is on a named volume or a bind mount. An anonymous volume has a name of 64 digits.
 is_mounted() {

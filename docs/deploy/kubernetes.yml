@@ -3,7 +3,7 @@
 # `default` and up to ten pods:
 #
 #   holdfast init holdfast --host={holdfast,holdfast-{0..9}.holdfast-nodes}.default.svc.cluster.local
-#   rm -r holdfast/private_ca holdfast/*.cluster.local    # the CA's key and the machines' folders, which pods do not need
+#   rm -r holdfast/private_ca holdfast/*.cluster.local    # the CA's key and the machine directories, which pods do not need
 #   kubectl create secret generic holdfast --from-file=holdfast/{secrets.toml,cert.pem,key.pem,ca.pem,admin.key}
 
 apiVersion: v1

@@ -367,6 +367,6 @@ print_entry() {
 # The image installs both files in one folder. BASH_SOURCE has no slash after `bash mc.sh`.
 script_folder=.
 [[ ${BASH_SOURCE[0]} == */* ]] && script_folder=${BASH_SOURCE[0]%/*}
-source "$script_folder/mc-anonymous.sh" || fail "Unable to load mc-anonymous.sh, which must be in the same folder as mc."
+source "$script_folder/mc-anonymous.sh" || fail "Unable to load mc-anonymous.sh, which must be in the same directory as mc."
 
 main "$@"

@@ -28,9 +28,9 @@ spec:
           containers:
             - name: {{ $command }}
               {{- include "holdfast.container" $ | nindent 14 }}
-              # Only user 7070 may enter the image's working folder.
+              # Only user 7070 may enter the image's working directory.
               workingDir: /
-              # In a subfolder, since a backup refuses a folder with lost+found.
+              # In a subdirectory, since a backup refuses a directory with lost+found.
               args: [{{ $command }}, /backup/holdfast{{ if eq $command "backup" }}, --keep={{ int $backup.keep }}{{ end }}]
               env:
                 - { name: HOLDFAST_ENDPOINT, value: "{{ include "holdfast.endpoint" $ }}" }

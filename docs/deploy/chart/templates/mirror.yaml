@@ -53,7 +53,7 @@ spec:
       containers:
         - name: mirror
           {{- include "holdfast.container" . | nindent 10 }}
-          # Only user 7070 may enter the image's working folder.
+          # Only user 7070 may enter the image's working directory.
           workingDir: /
           args: {{ concat (list "mirror" "--config=/etc/holdfast/config/mirror.toml" "--follow" "--metrics-listen=0.0.0.0:7072") .Values.mirror.args | toJson }}
           env:
