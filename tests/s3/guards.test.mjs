@@ -1,4 +1,4 @@
-// The gaps of s3s 0.14 that Holdfast guards, a test or two for each. They must still pass after an upgrade of s3s.
+// The gaps of s3s that Holdfast guards, a test or two for each. They must still pass after an upgrade of s3s.
 
 import { test } from "node:test";
 
