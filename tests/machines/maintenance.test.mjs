@@ -26,7 +26,13 @@ test("an absent machine is waited for, and no check says yes meanwhile", async (
   await cluster.run(wait);
   await put("before", 100);
 
-  await cluster.run("holdfast cluster maintenance b.example --for 1h --timeout 2m");
+  // A yes for one disk is none for the process, which runs the other disk too.
+  const keepRunning = /warning: this checks only some disks of b\.example, so keep its process running/;
+  const check = (names) => cluster.run(`holdfast cluster ok-to-stop ${names} --timeout 2m 2>&1`);
+  assert.match(await check("b.example:/run/b1"), keepRunning);
+  assert.doesNotMatch(await check("b.example:/run/b1 b.example:/run/b2"), /warning/);
+
+  assert.doesNotMatch(await cluster.run("holdfast cluster maintenance b.example --for 1h --timeout 2m 2>&1"), /warning/);
   await Promise.all([
     refused("ok-to-stop c.example", /no quorum.*b\.example is in maintenance/),
     refused("maintenance c.example:/run/c1 --for 1h", /b\.example is in maintenance/),
@@ -58,6 +64,7 @@ test("an absent machine is waited for, and no check says yes meanwhile", async (
   await cluster.run("rm -r /run/b2/wal");
   await cluster.untilFinding(/disk-down: .*\/run\/b2.*/);
   assert.match(await cluster.run("holdfast cluster status"), /(down|unreachable) .* b\.example:\/run\/b2/);
+  await refused("maintenance b.example:/run/b2 c.example --for 1h", keepRunning);
   await refused("drain b.example", /--share-zones/);
   await cluster.load.verify(url("c"));
 });

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast::{Client, Error, NodeId};
-use holdfast_proto::v1::{ChangeLayoutRequest, Check, CheckResult, MaintenanceChange, StatusResponse};
+use holdfast_proto::v1::{
+    ChangeLayoutRequest, Check, CheckResult, MaintenanceChange, NodeStatus, StatusResponse,
+};
 use node_cli::operator::{
     Failure, Remote, hindered_by, machine_of, named, parse_duration, printable, report, until_passed, without,
 };
@@ -60,7 +62,13 @@ impl OkToStop {
             ))
         };
         until_passed("not safe", self.timeout, has_layout).await?;
-        let (_, status) = self.nodes(client).await?;
+        let (nodes, status) = self.nodes(client).await?;
+        for machine in partly_named_machines(&status, &nodes) {
+            eprintln!(
+                "warning: this checks only some disks of {machine}, so keep its process running and stop them with \
+                 `holdfast disk remove`. To stop the process, name {machine} instead"
+            );
+        }
         if status.machine.is_none_or(|machine| machine.etcd_members.is_empty()) {
             eprintln!(
                 "note: Holdfast does not run this registry, so check yourself whether it depends on that machine"
@@ -82,6 +90,20 @@ impl OkToStop {
         check_level(&status)?;
         Ok((named(&status, &self.names)?, status))
     }
+}
+
+/// The machines whose process runs both nodes of `stopping` and others. A yes does not cover stopping such a process.
+fn partly_named_machines(status: &StatusResponse, stopping: &[NodeId]) -> BTreeSet<String> {
+    let is_stopping = |node: &NodeStatus| node.node_id.parse().is_ok_and(|id| stopping.contains(&id));
+    let mut machines = BTreeSet::new();
+    for running in status.nodes.iter().filter(|node| node.reachable && !is_stopping(node)) {
+        let Some(process) = running.details.as_ref().and_then(|it| it.machine.as_ref()) else { continue };
+        let mut disks = status.nodes.iter().filter(|node| process.folders.contains_key(&node.peer_address));
+        if disks.any(is_stopping) {
+            machines.insert(printable(&machine_of(running)));
+        }
+    }
+    machines
 }
 
 /// A script of restarts must not stop a machine that could not come back. A drained one need not.
