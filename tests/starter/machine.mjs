@@ -33,7 +33,8 @@ export function runInside(folder) {
   assert.equal(process.getuid(), 0, "this test installs a package and switches users in namespaces of its own, and needs root");
   const namespaces = ["--net", "--mount", "--pid", "--mount-proc", "--kill-child"];
   const env = { ...process.env, [INSIDE]: folder, PATH: `${process.env.PATH}:/usr/sbin` };
-  const { status, error } = spawnSync("unshare", [...namespaces, process.execPath, ...process.argv.slice(1)], { env, stdio: "inherit" });
+  const script = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  const { status, error } = spawnSync("unshare", [...namespaces, ...script], { env, stdio: "inherit" });
   assert.ifError(error);
   return status ?? 1;
 }
