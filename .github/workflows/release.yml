@@ -73,7 +73,7 @@ jobs:
           path: target/packages/holdfast*
           if-no-files-found: error
 
-  # Outside the builds' container, in which Podman could not set up its cgroups.
+  # Outside the builds' container, so that Podman needs no nested cgroups.
   images:
     name: images (${{ matrix.platform }})
     needs: build
