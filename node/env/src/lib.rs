@@ -47,6 +47,11 @@ pub trait Net: Send + Sync + 'static {
         usize::MAX
     }
 
+    /// How many peers a node should dial at a time, if a handshake costs much CPU.
+    fn dials_max(&self) -> Option<usize> {
+        None
+    }
+
     /// Offers the service behind the client port to those who can call it without a connection. Real networks have no
     /// such thing; a simulated one may carry whole calls.
     fn offer(&self, _address: &str, _service: Calls) {}

@@ -6,6 +6,7 @@
 mod engine_cluster;
 mod engines;
 mod large_objects;
+mod peer_tls;
 mod registry_contract;
 mod released_paths;
 mod service_port;

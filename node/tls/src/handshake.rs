@@ -1,4 +1,5 @@
-//! A listener whose connections shake hands at their first use: in their own task, so that a slow one delays no other.
+//! Connections that shake hands at their first use. A slow handshake then delays no other connection of a listener, and
+//! does not count against a dialer's connect timeout.
 
 use std::io;
 use std::pin::Pin;
@@ -15,6 +16,11 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const TLS_HANDSHAKE: u8 = 0x16;
 
 type Handshake = BoxFuture<'static, io::Result<BoxIo>>;
+
+/// The connection that `handshake` yields. Its first read or write drives the handshake, and fails if that fails.
+pub(crate) fn after(handshake: impl Future<Output = io::Result<BoxIo>> + Send + 'static) -> BoxIo {
+    Box::new(Connection::Shaking(Box::pin(handshake)))
+}
 
 /// Passes each connection through `shake`, with whether it starts as TLS.
 pub(crate) fn with_handshake(
@@ -37,7 +43,7 @@ impl<F: Fn(BoxIo, bool) -> Handshake + Clone + Send + 'static> Listener for Shak
                 let first = io.read_u8().await?;
                 shake(Box::new(Connection::Open(io, Some(first))), first == TLS_HANDSHAKE).await
             });
-            Ok((Box::new(Connection::Shaking(Box::pin(async { handshake.await? }))) as BoxIo, from))
+            Ok((after(async { handshake.await? }), from))
         })
     }
 

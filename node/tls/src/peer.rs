@@ -19,12 +19,14 @@ use tokio::io::BufReader;
 use tokio::sync::oneshot;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use crate::handshake::with_handshake;
+use crate::handshake::{self, with_handshake};
 use crate::provider;
 use crate::revocable::revocable;
 
 /// What rustls writes at a time.
 const READ_BYTES: usize = 64 << 10;
+/// A handshake takes milliseconds of CPU, on the threads that also renew the node's lease.
+const DIALS_MAX: usize = 4;
 /// PKCS #8 of an Ed25519 key, up to its 32 bytes of seed (RFC 8410).
 const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
 
@@ -128,11 +130,18 @@ impl Net for PeerTls {
             return connecting;
         }
         Box::pin(async move {
-            let name = ServerName::try_from("peer.holdfast.invalid").expect("it is a DNS name");
-            let connector = state.lock().keys.connector.clone();
-            let stream = connector.connect(name, buffered(connecting.await?)).await.map_err(explained)?;
-            state.lock().admit(stream.into())
+            let io = buffered(connecting.await?);
+            Ok(handshake::after(async move {
+                let name = ServerName::try_from("peer.holdfast.invalid").expect("it is a DNS name");
+                let connector = state.lock().keys.connector.clone();
+                let stream = connector.connect(name, io).await.map_err(explained)?;
+                state.lock().admit(stream.into())
+            }))
         })
+    }
+
+    fn dials_max(&self) -> Option<usize> {
+        (self.mode != PeerTlsMode::Accept).then_some(DIALS_MAX)
     }
 
     fn listen(&self, address: String) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
@@ -146,7 +155,7 @@ impl Net for PeerTls {
                     match (is_tls, mode) {
                         (true, _) => {
                             let acceptor = state.lock().keys.acceptor.clone();
-                            let stream = acceptor.accept(buffered(io)).await.map_err(explained)?;
+                            let stream = acceptor.accept(buffered(io)).await.map_err(not_accepted)?;
                             state.lock().admit(stream.into())
                         }
                         (false, PeerTlsMode::Require) => {
@@ -167,6 +176,16 @@ fn buffered(io: BoxIo) -> BufReader<BoxIo> {
 
 fn explained(error: impl fmt::Display) -> io::Error {
     io::Error::other(format!("peer TLS failed ({error}): check that both nodes have the same secrets file"))
+}
+
+/// A dialer with another secret sends an alert. One that hangs up without any has timed out or stopped.
+fn not_accepted(error: io::Error) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {
+            io::Error::other(format!("the peer hung up during the TLS handshake ({error})"))
+        }
+        _ => explained(error),
+    }
 }
 
 fn key_of(seed: &[u8; 32]) -> Result<Arc<CertifiedKey>, Error> {

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::Identity;
+use super::dial::HANDSHAKE_TIMEOUT_MAX;
 use super::frames::Frames;
 use super::gate::{Pass, REFUSED};
 use super::link::{IDLE_PROBE_EVERY, OUTSTANDING_MAX};
@@ -30,8 +31,6 @@ use node_env::trail::Trail;
 const SILENT_MAX: Duration = Duration::from_secs(30);
 // An asker looks at its links this often when nothing happens, and so may find one a moment too young.
 const _: () = assert!(SILENT_MAX.as_millis() > 2 * IDLE_PROBE_EVERY.as_millis());
-/// How long a new connection may take to say whose it is.
-const GREETING_MAX: Duration = Duration::from_secs(5);
 /// Requests of one stream under way at most. Twice what an asker has outstanding: it forgets what it gave up.
 const UNDER_WAY_MAX: usize = 2 * OUTSTANDING_MAX;
 
@@ -143,7 +142,7 @@ impl Exchange {
         let (outbox, mut writer) = outbox(writes);
         let greeting = tokio::select! {
             () = stop.cancelled() => return,
-            greeting = timeout(GREETING_MAX, self.greet(&mut frames, &outbox)) => greeting,
+            greeting = timeout(HANDSHAKE_TIMEOUT_MAX, self.greet(&mut frames, &outbox)) => greeting,
         };
         let (asker, pass) = match greeting {
             Ok(Ok(pass)) => (pass.node, pass),
@@ -151,7 +150,7 @@ impl Exchange {
                 tracing::warn!(from, reason, "a connection to the peer port was refused");
                 // Best effort: the reason, for the other end's log.
                 outbox.close();
-                return drop(timeout(GREETING_MAX, writer.write()).await);
+                return drop(timeout(HANDSHAKE_TIMEOUT_MAX, writer.write()).await);
             }
             Err(_) => {
                 return tracing::warn!(from, "closed a connection to the peer port: handshake timed out");

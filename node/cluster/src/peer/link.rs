@@ -27,7 +27,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::Identity;
-use super::dial::{Connection, dial};
+use super::dial::{Connection, Dialer};
 use super::gate::Pass;
 use super::outbox::Outbox;
 
@@ -184,7 +184,14 @@ impl Drop for PeerLink {
 }
 
 impl PeerLink {
-    pub(super) fn open(env: Env, me: Identity, node: NodeId, address: String, signals: LinkSignals) -> Self {
+    pub(super) fn open(
+        env: Env,
+        me: Identity,
+        node: NodeId,
+        address: String,
+        signals: LinkSignals,
+        dialer: Dialer,
+    ) -> Self {
         let state = Mutex::new(State {
             outbox: None,
             pending: BTreeMap::new(),
@@ -202,7 +209,7 @@ impl PeerLink {
         });
         let shared = Arc::new(Shared { node, state, suspected: AtomicBool::new(true), signals });
         let runner = Runner { env, me, address, shared: shared.clone() };
-        Self { shared, task: tasks::spawn(runner.run()) }
+        Self { shared, task: tasks::spawn(runner.run(dialer)) }
     }
 
     /// A look at the clock: silence is noticed, and signs of life are asked for.
@@ -525,12 +532,12 @@ struct Runner {
 }
 
 impl Runner {
-    async fn run(self) {
+    async fn run(self, mut dialer: Dialer) {
         let mut pause = RECONNECT_PAUSE.0;
         let mut told = false;
         let peer = self.shared.node;
         loop {
-            match self.connect().await {
+            match self.connect(&mut dialer).await {
                 Ok((connection, pass)) => {
                     tracing::info!(%peer, address = %self.address, "peer connected");
                     (pause, told) = (RECONNECT_PAUSE.0, false);
@@ -550,8 +557,9 @@ impl Runner {
         }
     }
 
-    async fn connect(&self) -> Result<(Connection, Pass), String> {
-        let mut connection = dial(&self.env, &self.me, self.shared.node, &self.address).await?;
+    async fn connect(&self, dialer: &mut Dialer) -> Result<(Connection, Pass), String> {
+        let dialed = dialer.dial(&self.env, &self.me, self.shared.node, &self.address).await;
+        let mut connection = dialed.map_err(|error| error.to_string())?;
         let pass = self.me.gate.admit(self.shared.node, connection.pong.standing.take())?;
         Ok((connection, pass))
     }

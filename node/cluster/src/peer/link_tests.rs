@@ -23,6 +23,10 @@ impl Net for Wires {
         Box::pin(async move { sent.map(|()| Box::new(here) as BoxIo) })
     }
 
+    fn dials_max(&self) -> Option<usize> {
+        Some(2)
+    }
+
     fn listen(&self, _: String) -> BoxFuture<'static, io::Result<Box<dyn Listener>>> {
         unreachable!("a link only connects")
     }
@@ -152,6 +156,54 @@ async fn a_silent_connection_is_given_up_and_made_anew() {
     bed.peer().await;
     let took = asked.elapsed();
     assert!(took >= DROP_AFTER && took <= DROP_AFTER + Duration::from_millis(200), "after {took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_that_is_slow_with_every_handshake_is_reached_in_few_attempts() {
+    for (handshake_s, attempts) in [(1, 1), (3, 2), (7, 3), (9, 4)] {
+        let mut bed = Bed::new();
+        for _ in 0..attempts {
+            assert!(bed.link().is_suspected());
+            let wire = bed.wires.recv().await.expect("a connection");
+            tokio::spawn(async move {
+                sleep(Duration::from_secs(handshake_s)).await;
+                answer(wire, PEER, Arc::default()).await;
+            });
+        }
+        sleep(Duration::from_secs(handshake_s) + PROBE_EVERY).await;
+        assert!(!bed.link().is_suspected(), "with handshakes of {handshake_s} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_handshake_timeout_is_bounded_and_starts_over_after_any_other_outcome() {
+    let mut bed = Bed::new();
+    let mut wire = bed.wires.recv().await.expect("a connection");
+    for (hangs_up, waited_s) in
+        [(false, 2), (false, 4), (false, 8), (false, 10), (false, 10), (true, 0), (false, 2)]
+    {
+        let began = Instant::now();
+        let _silent = (!hangs_up).then_some(wire);
+        wire = bed.wires.recv().await.expect("another connection");
+        assert_eq!(began.elapsed().as_secs(), waited_s);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn dials_take_turns_and_hung_peers_take_only_one() {
+    let mut bed = Bed::new();
+    let began = Instant::now();
+    let mut addresses = BTreeMap::from_iter((3..9).map(|number| (NodeId(number), format!("hung:{number}"))));
+    bed.links.set(&addresses);
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(bed.wires.len(), 2, "of six peers");
+
+    // By now each has timed out, and all six wait in a longer handshake.
+    tokio::time::sleep_until(began + Duration::from_secs(40)).await;
+    let _silent = Vec::from_iter(std::iter::from_fn(|| bed.wires.try_recv().ok()));
+    addresses.insert(PEER, "peer:1".to_owned());
+    bed.links.set(&addresses);
+    timeout(Duration::from_millis(1), bed.peer()).await.expect("a healthy peer does not wait for hung ones");
 }
 
 #[tokio::test(start_paused = true)]

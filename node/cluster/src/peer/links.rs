@@ -9,10 +9,11 @@ use holdfast_core::ids::NodeId;
 use holdfast_proto::v1;
 use holdfast_proto::v1::peer_request::Body as Request;
 use parking_lot::RwLock;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::Instant;
 
 use super::Identity;
+use super::dial::Dialer;
 use super::link::{LinkSignals, PeerLink, sign_of_life};
 use node_env::Env;
 
@@ -31,6 +32,7 @@ pub struct Links {
     me: Identity,
     signals: LinkSignals,
     opened: Opened,
+    dial_turns: Arc<Semaphore>,
     links: RwLock<BTreeMap<NodeId, Entry>>,
 }
 
@@ -42,7 +44,8 @@ struct Entry {
 impl Links {
     /// No links yet.
     pub fn new(env: Env, me: Identity, signals: LinkSignals, opened: Opened) -> Self {
-        Self { env, me, signals, opened, links: RwLock::default() }
+        let dial_turns = Arc::new(Semaphore::new(env.net.dials_max().unwrap_or(Semaphore::MAX_PERMITS)));
+        Self { env, me, signals, opened, dial_turns, links: RwLock::default() }
     }
 
     /// Opens links to the nodes of `addresses` (node, `host:port`), closes those to nodes that are gone or moved.
@@ -68,7 +71,8 @@ impl Links {
     fn link(&self, node: NodeId, entry: &Entry) -> Arc<PeerLink> {
         let open = || {
             let (env, me) = (self.env.clone(), self.me.clone());
-            Arc::new(PeerLink::open(env, me, node, entry.address.clone(), self.signals.clone()))
+            let dialer = Dialer::new(self.dial_turns.clone());
+            Arc::new(PeerLink::open(env, me, node, entry.address.clone(), self.signals.clone(), dialer))
         };
         entry.link.get_or_init(open).clone()
     }
