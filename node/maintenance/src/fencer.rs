@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::register::{Digest, Purge};
 use holdfast_core::term::Term;
 use holdfast_proto::v1;
@@ -19,8 +20,13 @@ use tokio::time::timeout;
 /// How long a replica may take for its promises.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What each of the other replicas has promised.
-type Promises = BTreeMap<NodeId, BTreeMap<Partition, Promise>>;
+/// What one replica has answered. It is empty if there was no answer.
+#[derive(Default)]
+pub(crate) struct Answer {
+    pub(crate) promises: BTreeMap<Partition, Promise>,
+    /// Where it gives none, because it has lost its earlier one.
+    pub(crate) promise_lost: PartitionSet,
+}
 
 /// Asks acceptors for promises.
 pub(crate) struct Fencer {
@@ -47,7 +53,7 @@ impl Fencer {
             let answers = if node == self.cluster.me {
                 self.promise(terms).await
             } else {
-                self.ask_promises(node, terms).await
+                self.ask_promises(node, terms).await.promises.into_values().collect()
             };
             (node, answers)
         });
@@ -94,35 +100,41 @@ impl Fencer {
         promised.collect()
     }
 
-    async fn ask_promises(&self, node: NodeId, terms: Vec<(Partition, Term)>) -> Vec<Promise> {
+    async fn ask_promises(&self, node: NodeId, terms: Vec<(Partition, Term)>) -> Answer {
         let items = terms.into_iter().map(|(partition, term)| v1::prepare::Item {
             partition: u32::from(partition.number()),
             term: Some(term.into()),
         });
-        let Some(link) = self.cluster.peers.links.get(node) else { return Vec::new() };
+        let Some(link) = self.cluster.peers.links.get(node) else { return Answer::default() };
         let prepare = Ask::Prepare(v1::Prepare { items: items.collect() });
         let reply = match timeout(PATIENCE, link.ask(prepare)).await {
             Ok(Ok(Reply::Prepare(reply))) => reply,
-            _ => return Vec::new(),
+            _ => return Answer::default(),
         };
         if reply.config_unknown {
             self.cluster.exchange_layouts(node);
         }
-        reply.items.into_iter().filter_map(|item| item.try_into().ok()).collect()
+        let promises = reply.items.into_iter().filter_map(|item| Promise::try_from(item).ok());
+        Answer {
+            promises: promises.map(|promise| (promise.partition, promise)).collect(),
+            promise_lost: reply.promise_lost.into_iter().flat_map(Partition::new).collect(),
+        }
     }
 
     /// Asks the other voters of each partition for a promise. Answers what they have promised then.
-    pub(crate) async fn ask_others(&self, view: &ClusterView, terms: &BTreeMap<Partition, Term>) -> Promises {
+    pub(crate) async fn ask_others(
+        &self,
+        view: &ClusterView,
+        terms: &BTreeMap<Partition, Term>,
+    ) -> BTreeMap<NodeId, Answer> {
         let mut asked: BTreeMap<NodeId, Vec<(Partition, Term)>> = BTreeMap::new();
         for (partition, term) in terms {
             for node in view.quorum(*partition).voters().iter().filter(|node| **node != self.cluster.me) {
                 asked.entry(*node).or_default().push((*partition, *term));
             }
         }
-        let promises = asked.into_iter().map(async |(node, terms)| {
-            let answers = self.ask_promises(node, terms).await;
-            (node, answers.into_iter().map(|promise| (promise.partition, promise)).collect())
-        });
-        join_all(promises).await.into_iter().collect()
+        let answers =
+            asked.into_iter().map(async |(node, terms)| (node, self.ask_promises(node, terms).await));
+        join_all(answers).await.into_iter().collect()
     }
 }

@@ -53,6 +53,21 @@ struct Progress {
     is_told: bool,
 }
 
+impl Progress {
+    /// Drops a source that has not listed everything, as when it has lost the same keys. Returns whether enough remain. If not,
+    /// the partition is fenced again, because others may be there to be asked then.
+    fn do_without(&mut self, node: NodeId, partition: Partition, view: &ClusterView) -> bool {
+        let Some((_, sources)) = self.sources.get_mut(&partition) else { return false };
+        sources.retain(|source| *source != node);
+        let is_enough = enough(sources.len(), view.layout.partition(partition).replicas.len());
+        sometimes!(is_enough, "lost records are refilled without a replica that cannot list them");
+        if !is_enough {
+            self.sources.remove(&partition);
+        }
+        is_enough
+    }
+}
+
 /// Restores the records that disk damage has taken from this replica.
 pub(crate) struct Refiller {
     pub(crate) cluster: Arc<Cluster>,
@@ -130,10 +145,8 @@ impl Refiller {
         for (node, partitions) in &asked {
             for gap in lost.gaps() {
                 if !self.refill_gap(*node, partitions, gap, &mut missed).await {
-                    tracing::info!(%node, "a replica's listing of the records to repair is incomplete; retrying");
-                    missed.extend(partitions.iter());
-                    // Others may be there to be asked next time.
-                    progress.sources.retain(|partition, _| !partitions.contains(*partition));
+                    tracing::info!(%node, "a replica's listing of the records to repair is incomplete");
+                    missed.extend(partitions.iter().filter(|one| !progress.do_without(*node, *one, view)));
                     break;
                 }
             }
@@ -175,14 +188,14 @@ impl Refiller {
         let (same, moved): (Vec<_>, Vec<_>) = partitions.iter().partition(|partition| {
             let config = view.layout.partition(*partition).config;
             progress.sources[partition].1.iter().all(|node| {
-                let promise = told.get(node).and_then(|told| told.get(partition));
+                let promise = told.get(node).and_then(|told| told.promises.get(partition));
                 promise.is_some_and(|promise| promise.term.config == config)
             })
         });
         for partition in moved {
             sometimes!("a partition moves while others tell what a replica has lost of it");
             progress.sources.remove(&partition);
-            for promise in told.values().filter_map(|told| told.get(&partition)) {
+            for promise in told.values().filter_map(|told| told.promises.get(&partition)) {
                 self.cluster.note_term(partition, promise.term);
             }
         }
@@ -233,7 +246,13 @@ impl Refiller {
         let opening = can_be.iter().map(|one| (*one, Term::opening(view.layout.partition(*one).config)));
         let told = self.fencer.ask_others(view, &opening.collect()).await;
         let has_told = |node: &NodeId, partition: &Partition| {
-            told.get(node).is_some_and(|told| told.contains_key(partition))
+            told.get(node).is_some_and(|told| told.promises.contains_key(partition))
+        };
+        // A replica that has lost its promise too has restarted since, so it is no candidate that counts on this one's.
+        let has_lost_too = |node: &NodeId, partition: &Partition| {
+            let has_lost = told.get(node).is_some_and(|told| told.promise_lost.contains(*partition));
+            sometimes!(has_lost, "two replicas of a partition have lost their promises");
+            has_lost
         };
         let can_be = can_be.into_iter().filter(|one| is_enough(one, &|node| has_told(node, one)));
         let can_be: Vec<_> = can_be.collect();
@@ -242,10 +261,13 @@ impl Refiller {
         for partition in can_be.iter().filter(|one| !lost.votes(**one)) {
             let place = view.layout.partition(*partition);
             let voters = view.quorum(*partition).voters().iter();
-            let mut needed = voters.filter(|node| must_hear(place, self.cluster.me, **node));
+            // A node that the operator has declared lost never runs again, so it is no candidate either.
+            let mut needed = voters
+                .filter(|node| must_hear(place, self.cluster.me, **node) && !view.layout.is_lost(**node));
             let is_known = progress.heard.contains_key(partition);
-            if !is_known && (self.accepts_loss() || needed.all(|node| has_told(node, partition))) {
-                let promised = told.values().filter_map(|promised| promised.get(partition));
+            let is_heard = |node| has_told(node, partition) || has_lost_too(node, partition);
+            if !is_known && (self.accepts_loss() || needed.all(is_heard)) {
+                let promised = told.values().filter_map(|told| told.promises.get(partition));
                 let highest = promised.map(|promise| promise.term).max();
                 progress.heard.insert(*partition, highest.unwrap_or(Term::ZERO));
             }
@@ -268,7 +290,7 @@ impl Refiller {
         };
         let terms: BTreeMap<_, _> = can_be.iter().filter_map(above).collect();
         let promised = self.fencer.ask_others(view, &terms).await;
-        let all = || promised.values().flat_map(BTreeMap::values);
+        let all = || promised.values().flat_map(|answer| answer.promises.values());
         for Promise { partition, term, .. } in all() {
             if terms.get(partition).is_some_and(|asked| asked != term) {
                 sometimes!("a replica that has lost something hears of a higher term than it asks for");
@@ -281,7 +303,7 @@ impl Refiller {
             return;
         }
         let has_promised = |node: &NodeId, partition: &Partition| {
-            let promise = promised.get(node).and_then(|promised| promised.get(partition));
+            let promise = promised.get(node).and_then(|answer| answer.promises.get(partition));
             promise.map(|promise| &promise.term) == terms.get(partition)
         };
         let fenced = |partition: &Partition| is_enough(partition, &|node| has_promised(node, partition));

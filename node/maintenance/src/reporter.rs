@@ -156,7 +156,14 @@ impl Reporter {
         // An old version is known to users by its key.
         let corrupt = self.corruption.objects().into_iter();
         let corrupt = BTreeSet::from_iter(corrupt.map(|name| name.origin().map_or(name, |(key, _)| key)));
+        let lost = self.store.lost();
+        let non_voting = lost.as_ref().map(|lost| &lost.promises).filter(|partitions| !partitions.is_empty());
         Some(v1::NodeDetails {
+            refilling_partitions: lost.as_ref().map_or(0, |lost| lost.partitions.iter().count() as u32),
+            non_voting: non_voting
+                .map(|partitions| partitions.as_bytes().to_vec())
+                .unwrap_or_default()
+                .into(),
             corrupt_partitions,
             corrupt_objects: corrupt.len() as u64,
             corrupt_names: corrupt.iter().take(NAMED_MAX).map(ToString::to_string).collect(),

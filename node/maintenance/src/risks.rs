@@ -14,11 +14,14 @@ pub(crate) fn assess(view: &ClusterView, status: &mut v1::StatusResponse) {
         reachable.filter_map(|node| Some((node.node_id.parse().ok()?, node.report))),
     );
     let (is_up, report_of) = (|node| up.contains_key(&node), |node| *up.get(&node)?);
-    // A full node is no part of a quorum for new objects.
-    let full = BTreeSet::from_iter(
-        status.nodes.iter().filter(|it| it.full).filter_map(|it| it.node_id.parse::<NodeId>().ok()),
+    // A full node is no part of a quorum for new objects, nor is one that refills its index for old ones.
+    let is_impaired = |node: &&v1::NodeStatus| {
+        node.full || node.details.as_ref().is_some_and(|details| details.refilling_partitions > 0)
+    };
+    let impaired = BTreeSet::from_iter(
+        status.nodes.iter().filter(is_impaired).filter_map(|it| it.node_id.parse::<NodeId>().ok()),
     );
-    let counts = |node| is_up(node) && !full.contains(&node);
+    let counts = |node| is_up(node) && !impaired.contains(&node);
     let located = |node| report_of(node).filter(|report: &v1::NodeReport| report.machine != 0).ok_or(node);
     let placements = layout.placements();
     // Older nodes do not report their machine, and its address is the next best sign.

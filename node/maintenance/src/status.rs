@@ -7,8 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join;
 use holdfast_core::client::check_url;
+use holdfast_core::coding::Coding;
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{NodeId, Partition};
+use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::{Layout, Leaving};
 use holdfast_proto::v1;
 use holdfast_proto::v1::scrub_progress::Stage;
@@ -184,6 +186,15 @@ impl Status {
         };
         let mut known: BTreeMap<_, _> = view.known_nodes().into_iter().map(part).filter(is_there).collect();
         let complete = self.anti_entropy.complete_on();
+        let mut details = BTreeMap::from_iter(
+            known
+                .iter()
+                .filter(|(_, part)| part.reachable)
+                .filter_map(|(id, _)| Some((*id, self.reporter.details_of(*id)?))),
+        );
+        let non_voting = BTreeMap::from_iter(
+            details.iter().filter_map(|(id, it)| Some((*id, PartitionSet::from_bytes(&it.non_voting).ok()?))),
+        );
         for partition in Partition::all() {
             let (quorum, place) = (view.quorum(partition), view.layout.partition(partition));
             counts.moving +=
@@ -201,9 +212,14 @@ impl Status {
             if let Some(leader) = known.get_mut(&self.proposer.leadership(partition).highest.node) {
                 leader.leads += 1;
             }
+            status.short_of_shards += u32::from(!whole && place.coding == Coding::Converting);
+            let votes = |node| {
+                known.get(&node).is_some_and(|part| part.reachable)
+                    && non_voting.get(&node).is_none_or(|partitions| !partitions.contains(partition))
+            };
             if whole {
                 counts.whole += 1;
-            } else if quorum.is_majority(|node| known.get(&node).is_some_and(|part| part.reachable)) {
+            } else if quorum.is_majority(votes) {
                 counts.degraded += 1;
             } else {
                 counts.unavailable += 1;
@@ -246,7 +262,7 @@ impl Status {
                 report,
                 peer_address: entry.map(|entry| entry.peer_address.clone()).unwrap_or_default(),
                 folder: String::new(),
-                details: self.reporter.details_of(id).filter(|_| reachable),
+                details: details.remove(&id),
                 maintenance_until_unix_ms: windows.get(&id).map_or(0, |window| window.until_unix_ms),
             }
         });

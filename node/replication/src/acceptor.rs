@@ -323,8 +323,14 @@ impl Acceptor {
             items.into_iter().partition(|(partition, term)| self.cluster.knows(*partition, *term));
         let config_unknown = !unknown.is_empty();
         if items.is_empty() {
-            return reply(Reply::Prepare(v1::PrepareReply { items: Vec::new(), config_unknown }));
+            return reply(Reply::Prepare(v1::PrepareReply { config_unknown, ..Default::default() }));
         }
+        let lost = self.store.lost();
+        let promise_lost = items
+            .iter()
+            .filter(|(partition, _)| lost.as_ref().is_some_and(|lost| !lost.votes(*partition)))
+            .map(|(partition, _)| u32::from(partition.number()))
+            .collect();
         let asked = items.clone();
         let store = self.store.clone();
         let ops = items.into_iter().map(|(partition, term)| ReplicaOp::Prepare { partition, term });
@@ -350,7 +356,11 @@ impl Acceptor {
                     }
                     _ => None,
                 });
-            reply(Reply::Prepare(v1::PrepareReply { items: promised.collect(), config_unknown }));
+            reply(Reply::Prepare(v1::PrepareReply {
+                items: promised.collect(),
+                config_unknown,
+                promise_lost,
+            }));
         });
     }
 

@@ -294,12 +294,15 @@ scenario!(a_loss_beyond_the_code_is_counted_and_deletes_no_shard, coded("3+2", 5
     world.accept_loss();
     let plan = change(world, LayoutChange { lost, ..LayoutChange::default() }, None).unwrap();
     assert_eq!((plan.undecodable, plan.undecodable_bytes.div_ceil(1 << 19) / 2), (1024, 4));
+    world.run_for(Duration::from_secs(1));
+    assert_eq!(status(world).short_of_shards, 1024);
     world.run_for(SETTLES_WITHIN);
     assert_eq!(files(world).shards, 10);
     let read =
         world.call("c0", async |client| client.only("n0").get(BUCKET, KEYS[0], GetOptions::default()).await);
     assert_eq!(read.unwrap_err().code(), &Code::Integrity);
     assert!(status(world).partitions.unwrap().whole < 1024);
+    assert!(status(world).short_of_shards > 0);
     delete_all(world);
 });
 
@@ -365,7 +368,7 @@ fn delete_all(world: &mut World) {
     }
 }
 
-fn id_of(world: &World, node: &str) -> NodeId {
+pub(crate) fn id_of(world: &World, node: &str) -> NodeId {
     world
         .layout()
         .unwrap()

@@ -8,6 +8,8 @@ use node::engine::Patience;
 use sim::trace::Trace;
 use sim::{World, WorldOptions, isolate, scenario};
 
+use crate::coded_clusters::{change, coded, id_of};
+
 const KEYS: usize = 300;
 const BLOCK_BYTES: usize = 4096;
 /// Each has the move end at another moment: `HOLDFAST_SIM_SEEDS=0..120` sweeps over five seconds.
@@ -105,6 +107,75 @@ scenario!(who_has_lost_something_still_tells_the_rest, WorldOptions::default(), 
     world.run_for(Duration::from_secs(60));
     read(world, "late");
     assert_eq!(world.lacking_record("n0", &keys("late")), None);
+});
+
+// As when a machine's SSD fails, which had the indexes of two replicas of each partition.
+scenario!(two_replicas_of_a_coded_partition_lose_their_indexes_together, coded("4+2", 6), |world| {
+    const LARGE_BYTES: usize = (1 << 20) + 1_000;
+    world.wait_whole();
+    write_all(world);
+    world.call("c0", async |client| client.put("large", Condition::Always, LARGE_BYTES).await.unwrap());
+    world.run_for(Duration::from_secs(10));
+    for node in ["n0", "n1"] {
+        world.kill(node);
+        world.expect_misreading(node);
+        world.disk(node).edit("heads.redb", |bytes| bytes[..BLOCK_BYTES].fill(1));
+    }
+    // A voter that is down may be a candidate, so the two wait for it.
+    world.kill("n5");
+    for node in ["n0", "n1"] {
+        world.restart(node);
+    }
+    world.run_for(Duration::from_secs(10));
+    let status = world.call("c0", async |client| client.only("n2").wire_status(None).await.unwrap().1);
+    assert_eq!(status.partitions.unwrap().unavailable, 1024);
+    assert!(status.risks.iter().all(|risk| risk.partitions == 1024), "{:?}", status.risks);
+
+    world.restart("n5");
+    assert!(world.becomes_whole(Duration::from_secs(120)), "what damage has taken is not back");
+    for node in ["n0", "n1"] {
+        assert_eq!(world.lacking_record(node, &keys("key")), None);
+    }
+    for node in ["n4", "n5"] {
+        world.kill(node);
+    }
+    world.run_for(Duration::from_secs(2));
+    read_all(world);
+    world.call("c0", async |client| client.get("large").await.unwrap().unwrap());
+    world.heal_all();
+});
+
+scenario!(a_lost_promise_is_recovered_without_a_voter_that_is_declared_lost, coded("4+2", 6), |world| {
+    world.wait_whole();
+    write_all(world);
+    world.run_for(Duration::from_secs(10));
+    let dead = id_of(world, "n5");
+    world.kill("n0");
+    world.expect_misreading("n0");
+    world.disk("n0").edit("heads.redb", |bytes| bytes[..BLOCK_BYTES].fill(1));
+    world.replace_disk("n5");
+    for node in ["n0", "n5"] {
+        world.restart(node);
+    }
+    world.run_for(Duration::from_secs(20));
+    change(world, LayoutChange { lost: vec![dead], ..LayoutChange::default() }, None).unwrap();
+    assert!(world.becomes_whole(Duration::from_secs(200)), "what damage has taken is not back");
+    assert_eq!(world.lacking_record("n0", &keys("key")), None);
+    read_all(world);
+});
+
+// Neither can list these keys for the other, and four replicas can.
+scenario!(two_replicas_of_a_coded_partition_lose_the_same_records, coded("4+2", 6), |world| {
+    world.wait_whole();
+    write_all(world);
+    world.run_for(Duration::from_secs(10));
+    for node in ["n0", "n1"] {
+        damage(world, node);
+    }
+    assert!(world.becomes_whole(Duration::from_secs(120)), "what damage has taken is not back");
+    for node in ["n0", "n1"] {
+        assert_eq!(world.lacking_record(node, &keys("key")), None);
+    }
 });
 
 // That was for the damage before the start.
