@@ -33,7 +33,7 @@ pub(crate) fn examine(status: &mut StatusResponse) {
     let mut findings = std::mem::take(&mut status.findings);
     findings.extend(cluster::findings(status));
     for node in status.nodes.iter().filter(|node| !is_retired(node)) {
-        findings.extend(node::findings(node, status.unix_ms));
+        findings.extend(node::findings(node, status));
         findings.extend(machine::findings(node, status.unix_ms));
     }
     if findings.iter().all(|finding| finding.code != "clock") {

@@ -1,15 +1,15 @@
 //! Findings about one node and its disk.
 
 use holdfast_core::versions::SKEW_MS_MAX;
-use holdfast_proto::v1::{Finding, NodeDetails, NodeReport, NodeStatus};
+use holdfast_proto::v1::{Finding, NodeDetails, NodeReport, NodeStatus, StatusResponse};
 use node_cluster::CLOCK_REMEDY;
 
-use super::{DAY_MS, machine_of, name_of, short_id};
+use super::{DAY_MS, is_retired, machine_of, name_of, short_id};
 
 const USED_PERCENT_MAX: u64 = 85;
 
-pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(presence(node, now_unix_ms));
+pub(super) fn findings(node: &NodeStatus, status: &StatusResponse) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(maintenance(node, status).or_else(|| presence(node)));
     let Some(report) = &node.report else { return findings };
     let index_space = index_space(node, report);
     // The remedy for a full data disk does not help against a full index-dir.
@@ -20,6 +20,7 @@ pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
     findings.extend(clock(node, report));
     let Some(details) = &node.details else { return findings };
     findings.extend(scrub(node, report, details));
+    findings.extend(refill(node, details));
     findings.extend(corruption(node, details));
     if details.stuck_partitions > 0 {
         findings.push(Finding::warning(
@@ -44,8 +45,19 @@ pub(super) fn findings(node: &NodeStatus, now_unix_ms: u64) -> Vec<Finding> {
     findings
 }
 
+fn refill(node: &NodeStatus, details: &NodeDetails) -> Option<Finding> {
+    let partitions = details.refilling_partitions;
+    (partitions > 0).then(|| {
+        Finding::critical(
+            "corruption",
+            format!("{} is refilling its index from other replicas in {partitions} partitions", name_of(node)),
+            "start any node that is down, and run `holdfast cluster lost` for one whose disk is gone. If this still lasts, too few replicas remain: start this node once with --accept-loss",
+        )
+    })
+}
+
 fn corruption(node: &NodeStatus, details: &NodeDetails) -> Option<Finding> {
-    if details.corrupt_partitions == 0 {
+    if details.corrupt_objects == 0 && details.corrupt_partitions <= details.refilling_partitions {
         return None;
     }
     let mut problem =
@@ -64,20 +76,28 @@ fn corruption(node: &NodeStatus, details: &NodeDetails) -> Option<Finding> {
     ))
 }
 
-fn presence(node: &NodeStatus, now_unix_ms: u64) -> Option<Finding> {
-    let name = name_of(node);
-    let machine = machine_of(node);
-    if node.maintenance_until_unix_ms > 0 {
-        let minutes = node.maintenance_until_unix_ms.saturating_sub(now_unix_ms).div_ceil(60_000);
-        let remedy = format!(
-            "it ends once Holdfast has restarted there with all its disks, or with `holdfast cluster maintenance {machine} --end`"
-        );
-        return Some(Finding::warning(
-            "maintenance",
-            format!("{machine} is in maintenance for up to {minutes} more minutes"),
-            remedy,
-        ));
+/// It names the machine only if all its disks are in maintenance, because an operator may conclude that it can be stopped.
+fn maintenance(node: &NodeStatus, status: &StatusResponse) -> Option<Finding> {
+    if node.maintenance_until_unix_ms == 0 {
+        return None;
     }
+    let machine = machine_of(node);
+    let mut disks = status.nodes.iter().filter(|disk| machine_of(disk) == machine && !is_retired(disk));
+    let (name, event, argument) = if disks.all(|disk| disk.maintenance_until_unix_ms > 0) {
+        (machine.to_owned(), "Holdfast has restarted there with all its disks", machine)
+    } else {
+        (name_of(node), "a new disk has replaced it", short_id(node))
+    };
+    let minutes = node.maintenance_until_unix_ms.saturating_sub(status.unix_ms).div_ceil(60_000);
+    Some(Finding::warning(
+        "maintenance",
+        format!("{name} is in maintenance for up to {minutes} more minutes"),
+        format!("it ends once {event}, or with `holdfast cluster maintenance {argument} --end`"),
+    ))
+}
+
+fn presence(node: &NodeStatus) -> Option<Finding> {
+    let name = name_of(node);
     if node.reachable {
         let remedy = "ask again, or upgrade it if it is older than 0.4.0";
         return node
@@ -108,7 +128,8 @@ fn space(node: &NodeStatus, report: &NodeReport) -> Option<Finding> {
     }
     let usable_bytes = node.capacity.saturating_sub(report.reserve_bytes.unwrap_or(0));
     let used_bytes = node.capacity.saturating_sub(report.free_bytes).max(report.bytes);
-    let percent = used_bytes.saturating_mul(100).checked_div(usable_bytes)?;
+    // What is stored may reach into the reserve.
+    let percent = used_bytes.saturating_mul(100).checked_div(usable_bytes)?.min(100);
     (percent >= USED_PERCENT_MAX)
         .then(|| Finding::warning("space", format!("{} is {percent} % full", name_of(node)), remedy))
 }

@@ -72,6 +72,50 @@ fn each_fault_has_one_finding() {
 }
 
 #[test]
+fn maintenance_names_the_machine_only_if_it_covers_all_its_disks() {
+    let findings_with = |disks: usize| {
+        let mut status = healthy();
+        status.nodes[1].peer_address = "a:7072".into();
+        for node in &mut status.nodes[..disks] {
+            node.maintenance_until_unix_ms = NOW_MS + 300_000;
+        }
+        examine(&mut status);
+        status.findings.retain(|finding| finding.code == "maintenance");
+        assert_eq!(status.findings.len(), 1);
+        status.findings.remove(0)
+    };
+    let one = findings_with(1);
+    assert_eq!(one.problem, "node aaaaaaaa on a is in maintenance for up to 5 more minutes");
+    assert!(one.remedy.ends_with("`holdfast cluster maintenance aaaaaaaa --end`"), "{}", one.remedy);
+    let both = findings_with(2);
+    assert_eq!(both.problem, "a is in maintenance for up to 5 more minutes");
+    assert!(both.remedy.ends_with("`holdfast cluster maintenance a --end`"), "{}", both.remedy);
+}
+
+#[test]
+fn a_node_that_refills_its_index_is_not_told_to_delete_objects() {
+    let mut status = healthy();
+    details(&mut status).corrupt_partitions = 7;
+    details(&mut status).refilling_partitions = 7;
+    examine(&mut status);
+    let [finding] = &status.findings[..] else { panic!("{:?}", status.findings) };
+    assert_eq!(
+        finding.problem,
+        "node bbbbbbbb on b is refilling its index from other replicas in 7 partitions"
+    );
+    assert!(finding.remedy.contains("holdfast cluster lost"), "{}", finding.remedy);
+}
+
+#[test]
+fn a_disk_that_reaches_into_its_reserve_is_at_most_100_percent_full() {
+    let mut status = healthy();
+    report(&mut status).reserve_bytes = Some(100);
+    report(&mut status).free_bytes = 80;
+    examine(&mut status);
+    assert_eq!(status.findings[0].problem, "node bbbbbbbb on b is 100 % full");
+}
+
+#[test]
 fn clocks_that_drift_in_both_directions_are_found() {
     for (step_minutes, expected) in [(7, ""), (10, "warning clock")] {
         let drift = |status: &mut StatusResponse| {
