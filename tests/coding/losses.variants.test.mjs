@@ -6,7 +6,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
+import { Server } from "../harness/server.mjs";
 import { until } from "../harness/wait.mjs";
+import { Mirror } from "../mirror/sites.mjs";
 import { destroy, filesOf, startCoded, untilFiles, untilHealthy, Written } from "./cluster.mjs";
 
 const killAll = (servers) => Promise.all(servers.map((server) => server.stop("SIGKILL")));
@@ -68,4 +70,25 @@ test("the scrub restores a removed shard", async (t) => {
   await untilHealthy(servers);
   await Promise.all(servers.slice(3).map(destroy));
   await written.assertReadable(servers[0], "from the restored shards");
+});
+
+test("a mirror copies again what a standby has lost with too many shards, before any node names it", async (t) => {
+  const scope = Scope.of(t);
+  const source = await Server.start(scope, "source");
+  const servers = await startCoded(scope, "3+2");
+  const side = ({ url }) => ({ config: { url } });
+  const mirror = new Mirror(scope, side(source), side(servers[0]));
+  const written = new Written();
+  await written.add(source, "object");
+  await mirror.pass();
+  await untilFiles(servers, { shards: 5 * written.bodies.size });
+
+  const lost = servers.slice(2);
+  const { nodes } = await servers[0].cli.status();
+  const ids = lost.map(({ url }) => nodes.find((node) => node.client_url === url).node_id);
+  await Promise.all(lost.map(destroy));
+  await until("the nodes are declared lost", async () => (await servers[0].cli.attempt("cluster", "lost", ...ids, "--accept-loss")).status === 0);
+  assert.match(await mirror.exits(0, "--promote", "--dry-run"), /has lost shards/);
+  assert.equal((await mirror.pass()).copied, written.bodies.size);
+  await written.assertReadable(servers[0], "after the pass");
 });

@@ -19,6 +19,7 @@ use node_settings::bucket_config::parse_bucket_config;
 
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
+use crate::readable::{Suspects, is_readable};
 use crate::sharing::ROW;
 use crate::store::{Body, Changes, Listing, Name, Note, Place, Store};
 use crate::writer::write_version;
@@ -205,6 +206,20 @@ impl Store for Cluster {
             Item { id: item.id, ..Item::described(reading.info.clone()) },
             reading.into_stream().err_into().boxed(),
         ))
+    }
+
+    async fn data_key_ids(&self) -> Result<Vec<String>> {
+        let (_, status) = self.client.wire_status(None).await?;
+        let own = status.nodes.into_iter().find(|node| node.node_id == status.node_id);
+        Ok(own.map(|node| node.data_keys).unwrap_or_default())
+    }
+
+    async fn suspects(&self) -> Result<Suspects> {
+        Ok(Suspects::of(&self.client).await?)
+    }
+
+    async fn is_readable(&self, name: Name<'_>, copy: &Item) -> Result<bool> {
+        Ok(is_readable(&self.client, self.stored(name), &copy.handle).await?)
     }
 
     async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {

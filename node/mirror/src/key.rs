@@ -220,6 +220,20 @@ impl Syncer {
         Ok(true)
     }
 
+    /// Takes steps that end with the versions that the target has now. `false`: the target has refused a version.
+    pub(crate) async fn rewrite(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<bool> {
+        self.progress.cover().await?;
+        // An upload that it resumed might bring the corrupt file back.
+        let attempt = Attempt { key, sides, mode: Mode::Copy, resumes: false, trace: None };
+        let mut versions = Some(sides.target.clone());
+        for &step in steps {
+            if !self.perform(&attempt, step, &mut versions).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     async fn perform(
         &self,
         attempt: &Attempt<'_>,
@@ -334,7 +348,7 @@ impl Syncer {
 }
 
 /// Errors if a later step is certain to fail, and would leave the key worse than it is.
-fn check_possible(sides: &Sides, steps: &[Step]) -> Result<()> {
+pub(crate) fn check_possible(sides: &Sides, steps: &[Step]) -> Result<()> {
     for step in steps {
         let why = match *step {
             Step::Append { from } if sides.source[from].is_lost => {

@@ -136,7 +136,11 @@ impl Mirror {
             if buckets.is_empty() {
                 return Err(Kind::Invalid.because("the source has no bucket"));
             }
-            let done = try_join_all(Vec::from_iter(buckets.iter().map(|bucket| bucket.pass()))).await?;
+            let mut done = try_join_all(Vec::from_iter(buckets.iter().map(|bucket| bucket.pass()))).await?;
+            let suspects = self.run.target.suspects().await.map_err(Error::at_target)?;
+            for bucket in &buckets {
+                done.push(bucket.syncer.repair(&suspects).await?);
+            }
             let open = if self.run.options.dry_run {
                 self.settings.count(|item| item.conflict || item.restored)
             } else {

@@ -1,6 +1,6 @@
 //! What a mirror needs of either side.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -12,6 +12,7 @@ use node_settings::document::StoredBucket;
 
 use crate::error::{Kind, Result};
 use crate::item::Item;
+use crate::readable::Suspects;
 
 /// Precedes the source of an S3 bucket whose promotion has begun.
 pub(crate) const PROMOTING: &str = "promoting ";
@@ -115,6 +116,18 @@ pub trait Store: Send + Sync {
     async fn versions(&self, name: Name<'_>) -> Result<Vec<Item>>;
     /// With the complete head of what the version's id names now.
     async fn read<'a>(&'a self, name: Name<'a>, item: &Item) -> Result<(Item, Body<'a>)>;
+    /// The ids of the data keys that a cluster accepts.
+    async fn data_key_ids(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+    /// The objects that it may be unable to read. An S3 store does not tell.
+    async fn suspects(&self) -> Result<Suspects> {
+        Ok(Suspects::Named(BTreeSet::new()))
+    }
+    /// Whether it has an intact body of a version of a suspect.
+    async fn is_readable(&self, _name: Name<'_>, _copy: &Item) -> Result<bool> {
+        Ok(true)
+    }
     /// Answers the copy.
     async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item>;
     /// Gives `copy` the tags, lock and ACL of `like`.
