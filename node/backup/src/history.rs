@@ -19,10 +19,13 @@ use crate::manifest::Entry;
 use crate::progress::Meter;
 use crate::restore::RestoreOptions;
 use crate::unfinished::Unfinished;
+use crate::unreadable::Prober;
 use crate::window::{Window, is_small};
 
 pub(crate) enum Outcome {
     Restored,
+    /// The cluster had its bytes as the current object, but could not read them.
+    Repaired,
     /// The cluster had the version, and has got its saved lock.
     Locked,
     Unchanged,
@@ -50,6 +53,7 @@ pub(crate) struct Histories<'a> {
     pub(crate) began: Instant,
     pub(crate) exposure: Exposure,
     pub(crate) unfinished: Unfinished,
+    pub(crate) prober: Prober<'a>,
 }
 
 /// How an entry is written.
@@ -59,6 +63,8 @@ enum Write {
     Continuing,
     /// As an ordinary put.
     OnTop,
+    /// The same, in place of an unreadable object. It resumes no upload, which might bring the corrupt file back.
+    Repair,
 }
 
 impl Histories<'_> {
@@ -78,7 +84,7 @@ impl Histories<'_> {
         let newest = saved.last().expect("a key has an entry");
         let current = there.last().filter(|top| !top.delete_marker);
         let current = current.map(|top| Entry::of(&newest.bucket, top.clone()));
-        let mut target = Vec::from_iter(there.into_iter().map(Item::listed));
+        let mut target = Vec::from_iter(there.iter().cloned().map(Item::listed));
         if saved.len() > 1 || newest.version_id.is_some() {
             self.continue_history(&saved, &mut target, &mut outcomes).await?;
         }
@@ -93,7 +99,47 @@ impl Histories<'_> {
             _ if self.exposure.would_publish(newest) => *outcome = Outcome::Withheld,
             _ => *outcome = self.put(newest, Write::OnTop, &mut target).await?,
         }
+        self.repair(&saved, &there, &mut target, &mut outcomes).await?;
         Ok(outcomes.into_iter().zip(saved).collect())
+    }
+
+    /// Writes the current object again if it is unreadable and the backup has its bytes. It keeps the cluster's metadata, ACL and
+    /// lock. An unreadable old version fails, since none can be replaced.
+    async fn repair(
+        &self,
+        saved: &[Entry],
+        there: &[VersionInfo],
+        target: &mut Vec<Item>,
+        outcomes: &mut [Outcome],
+    ) -> Result<(), Error> {
+        let bucket = &saved[0].bucket;
+        let is_covered = outcomes.iter().any(|outcome| matches!(outcome, Outcome::Restored));
+        let current = there.last().filter(|top| !top.delete_marker && !is_covered);
+        let has_bytes_of =
+            |entry: &Entry, copy: &VersionInfo| !entry.is_marker() && entry.blake3 == copy.info.hash;
+        let of_current = current.and_then(|top| saved.iter().rposition(|entry| has_bytes_of(entry, top)));
+        for (at, entry) in saved.iter().enumerate() {
+            if let Some(top) = current.filter(|_| of_current == Some(at)) {
+                if self.prober.is_unreadable(bucket, top, &self.window).await? {
+                    outcomes[at] =
+                        match self.put(&Entry::of(bucket, top.clone()), Write::Repair, target).await? {
+                            Outcome::Restored => Outcome::Repaired,
+                            other => other,
+                        };
+                }
+                continue;
+            }
+            let is_copy = |copy: &&VersionInfo| copy.version_id == entry.id() && has_bytes_of(entry, copy);
+            if let Some(copy) = there.iter().find(is_copy)
+                && matches!(outcomes[at], Outcome::Unchanged | Outcome::Locked | Outcome::Edited(_))
+                && self.prober.is_unreadable(bucket, copy, &self.window).await?
+            {
+                let why = "this old version is unreadable in the cluster, and a restore cannot replace it: restore it into a new \
+                           cluster to get its bytes";
+                outcomes[at] = Outcome::Failed(why.to_owned());
+            }
+        }
+        Ok(())
     }
 
     /// What becomes of an entry unless it is written. With `overwrite`, its version in `there` gets the lock that it lacks.
@@ -210,8 +256,8 @@ impl Histories<'_> {
 
     async fn upload(&self, entry: &Entry, write: Write, versions: &[Item]) -> Result<Item, Error> {
         let _memory = self.window.admit(entry.size).await;
-        let place = |resumes| Place { versions, replaces: write == Write::OnTop, resumes };
-        match self.send(entry, place(true)).await {
+        let place = |resumes| Place { versions, replaces: write != Write::Continuing, resumes };
+        match self.send(entry, place(write != Write::Repair)).await {
             // The upload that it resumed may be the cause.
             Err(Error::Cluster(error))
                 if !is_small(entry.size)

@@ -28,6 +28,7 @@ mod sharing;
 mod strictest;
 mod timeline;
 mod unfinished;
+mod unreadable;
 mod verify;
 mod window;
 mod witnesses;

@@ -27,6 +27,7 @@ use crate::scope::Scope;
 use crate::sharing::SharingKind;
 use crate::strictest::Strictest;
 use crate::unfinished::Unfinished;
+use crate::unreadable::Prober;
 use crate::window::{OBJECTS_MAX, Window};
 use crate::witnesses::Witnesses;
 
@@ -138,6 +139,7 @@ pub async fn restore(
             false => Exposure::read(client, archive, scope.parts().0, parse).await?,
         },
         unfinished: Unfinished::read(client).await?,
+        prober: Prober::new(client, options).await?,
     };
     let restorer = Restorer { client, histories, options, meter: &meter, policies: &imported.policies };
     let mut done = restorer.restore_all(archive, scope).await?;
@@ -330,7 +332,13 @@ impl Restorer<'_> {
             observer.on_warning(&format!("{} {why}", entry.name()));
         };
         match outcome {
-            Outcome::Restored | Outcome::Locked => {
+            Outcome::Restored | Outcome::Repaired | Outcome::Locked => {
+                if matches!(outcome, Outcome::Repaired) {
+                    observer.on_warning(&format!(
+                        "{} is unreadable in the cluster, so it is written again",
+                        entry.name()
+                    ));
+                }
                 done.restored += 1;
                 done.restored_bytes += if matches!(outcome, Outcome::Locked) { 0 } else { entry.size };
                 done.expiring += u64::from(self.is_expired(entry));
