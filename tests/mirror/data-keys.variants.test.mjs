@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
+import { assertFails } from "../harness/server.mjs";
 import { addUser, mcAdmin, reads } from "./accounts.mjs";
 import { anonymousStatus, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 
@@ -56,7 +57,7 @@ for (const side of ["source", "target"]) {
     await mcAdmin(a, "user disable s ann");
 
     assert.match(await mirror.exits(4), /conflict.*\(ann\)/);
-    await mirror.exits(0, "--promote", `--prefer=${side}`);
+    await mirror.exits(0, "--promote", `--prefer=${side}`, "--loosen-settings");
     assert.equal(await reads(b, FILE, "ann"), false);
     assert.equal((await b.cli.run("key", "list")).includes(" ann "), side === "target");
   });
@@ -76,10 +77,49 @@ test("a second failback does not discard a withdrawal, although the first site c
   await rotateDataKey(b, "b");
   await setBucket(a, "docs", "public_read = true");
   await mirror.pass();
-  await mirror.exits(0, "--promote");
+  await mirror.exits(0, "--promote", "--loosen-settings");
   await setBucket(b, "docs", "");
 
   assert.match(await back.exits(4, "--overwrite"), /conflict/);
-  for (const flag of ["--overwrite", "--promote"]) await back.exits(0, flag, "--prefer=source");
+  await back.exits(0, "--overwrite", "--prefer=source");
+  await back.exits(0, "--promote", "--prefer=source", "--loosen-settings");
   assert.equal(await anonymousStatus(a, FILE), 401);
+});
+
+const rotation = (folder, ...flags) => ["cluster", "rotate", "secrets", "--yes", `--folder=${folder}`, ...flags];
+
+test("a failback does not revive what a rotation at the promoted site has ended", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  const back = reversed(a, b);
+  await a.put(FILE, "x");
+  const leaked = await a.json("key", "create", "leaked", "--role=admin");
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  await b.cli.run(...rotation("b"));
+  await back.exits(0, "--overwrite");
+  assert.match(await back.exits(4, "--promote"), /the source has replaced the data key that the target still has/);
+
+  // Without --yes it stops before its last phase, and still accepts the old key.
+  assert.equal((await a.cli.attempt("cluster", "rotate", "secrets", "--folder=a", "--data-key-of=b")).status, 4);
+  await back.exits(0);
+  await back.exits(4, "--promote");
+
+  await a.cli.run(...rotation("a"));
+  await back.exits(0, "--promote");
+  assert.equal((await a.object("GET", FILE, { token: leaked.token })).status, 401);
+});
+
+test("a site that has missed two rotations catches up before the failback, and the other cannot go back", async (t) => {
+  const { a, b, mirror } = await start(t);
+  await mirror.exits(0, "--promote");
+  await b.cli.run(...rotation("b"));
+  await b.cli.run(...rotation("b"));
+  const fresh = await b.json("key", "create", "fresh", "--role=admin");
+  assertFails(await b.cli.attempt(...rotation("b", "--data-key-of=a")), /--data-key-of needs/);
+
+  await a.cli.run(...rotation("a", "--data-key-of=b"));
+  for (const flag of ["--overwrite", "--promote"]) await reversed(a, b).exits(0, flag);
+  assert.equal((await a.object("GET", FILE, { token: fresh.token })).status, 200);
+  assert.equal(await reads(a, FILE, "ann"), true);
 });

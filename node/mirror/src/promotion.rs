@@ -18,6 +18,7 @@ use crate::item::Item;
 use crate::ledger::{Filled, Held, Holds, Ledger, Standing};
 use crate::migration::{Arrival, HIDDEN_KEYS};
 use crate::missing;
+use crate::readable::Suspects;
 use crate::report::{Action, Change, LeftBehind, Observer};
 use crate::run::{configs_in, survey_target, unix_ms};
 use crate::settings::{Saved, widens};
@@ -176,6 +177,8 @@ impl Promotion<'_> {
             settings.warnings.extend(self.outdated_drills(&source, &configs).await?);
         }
         settings.warnings.extend(self.missing_buckets(&source).await?);
+        settings.warnings.extend(self.corruption(&buckets).await?);
+        planned.refusals.extend(self.check_rotation(&saved).await?);
         settings
             .warnings
             .extend(arrivals.values().any(|it| it.may_hide_keys).then(|| HIDDEN_KEYS.to_owned()));
@@ -215,6 +218,35 @@ impl Promotion<'_> {
         }
         planned.sources.push((buckets, settings));
         Ok(request)
+    }
+
+    /// A warning, if the target may be unable to read some objects of these buckets.
+    async fn corruption(&self, buckets: &[String]) -> Result<Option<String>> {
+        let is_theirs = |name: &String| {
+            name.split_once('/').is_some_and(|(bucket, _)| buckets.iter().any(|it| it == bucket))
+        };
+        let is_affected = match self.target.suspects().await? {
+            Suspects::Named(names) => names.iter().any(is_theirs),
+            Suspects::All => true,
+        };
+        Ok(is_affected.then(|| {
+            "the target has corrupt objects or has lost shards: if the source still answers, one pass copies again what is unreadable"
+                .to_owned()
+        }))
+    }
+
+    /// A refusal, if the target would accept the credentials that a rotation at the source has ended.
+    async fn check_rotation(&self, saved: &Saved) -> Result<Option<String>> {
+        if saved.json.is_empty() || self.loosen_settings {
+            return Ok(None);
+        }
+        let export = Export::parse(&saved.json).map_err(|error| Kind::Invalid.because(error))?;
+        Ok(export.has_rotated_past(&self.target.data_key_ids().await?).then(|| {
+            "the source has replaced the data key that the target still has, so the access keys and links that its rotation ended \
+             would work again: run `holdfast cluster rotate secrets --data-key-of SOURCE_DIRECTORY` at the target through \
+             its last phase, or pass --loosen-settings"
+                .to_owned()
+        }))
     }
 
     /// What mirrors have recorded about those of these buckets that an S3 source fills.

@@ -140,6 +140,11 @@ impl Export {
         Ok(export)
     }
 
+    /// Whether a cluster with the data keys of these ids still has one that the exporting cluster has replaced.
+    pub fn has_rotated_past(&self, data_key_ids: &[String]) -> bool {
+        self.former_data_key_ids.iter().any(|id| *id != self.data_key_id && data_key_ids.contains(id))
+    }
+
     fn shares_key(&self, data_key: Option<&DataKey>) -> bool {
         data_key.map_or(self.data_key_id.is_empty(), |keys| keys.with_id(&self.data_key_id).is_some())
     }

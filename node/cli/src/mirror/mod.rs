@@ -57,7 +57,8 @@ pub struct MirrorCommand {
     /// With --promote: what becomes of the deletes that the mirror has held
     #[arg(long, value_name = "CHOICE", requires = "promote")]
     held_deletes: Option<HeldChoice>,
-    /// With --promote: accept that a bucket's access was widened after its objects were last in sync
+    /// With --promote: accept that a bucket's access was widened after its objects were last in sync, or that the target has missed a
+    /// rotation of the data key
     #[arg(long, requires = "promote")]
     loosen_settings: bool,
     /// Take over target buckets that have objects of their own, as in a failback, or follow a source that went back in time. What

@@ -32,7 +32,7 @@ pub(crate) struct Rotate {
     /// With `certificates`: replace the CA too, which withdraws every certificate that it has signed
     #[arg(long)]
     new_ca: bool,
-    /// With `secrets`, at a second site: take the new data key from the unfinished rotation in the first site's directory
+    /// With `secrets`, at one of two sites: take the new data key from the other site's directory, which is rotating or has rotated
     #[arg(long, value_name = "DIRECTORY")]
     data_key_of: Option<PathBuf>,
     /// Give the new keys to this machine again, although one of its name was retired

@@ -32,7 +32,7 @@ pub(super) struct NewSecrets {
 /// Loads the unfinished rotation, or draws new secrets.
 pub(super) fn resume(
     folder: &ClusterFolder,
-    first_site: Option<&Path>,
+    other_site: Option<&Path>,
 ) -> Result<Progress<NewSecrets>, String> {
     if let Some(progress) = Progress::load(folder)? {
         return Ok(progress);
@@ -42,16 +42,30 @@ pub(super) fn resume(
         return Err(format!("{SECRETS} lists two keys, from a rotation by hand: finish that first"));
     }
     let mut new = SecretsFile::random();
-    if let Some(first_site) = first_site {
-        let theirs = Progress::<NewSecrets>::load(&ClusterFolder::find(Some(first_site))?)?;
-        let theirs = theirs.filter(|it| it.rotation.old.data_keys == old.data_keys);
-        new.data_keys = theirs
-            .ok_or("--data-key-of needs an unfinished rotation from this site's data key")?
-            .rotation
-            .new
-            .data_keys;
+    if let Some(other_site) = other_site {
+        new.data_keys = rotated_at(&ClusterFolder::find(Some(other_site))?, &old)?.data_keys;
     }
     Ok(Progress::new(NewSecrets { old, new }))
+}
+
+/// The secrets to which another site is rotating, or has rotated, from the data key of `own`.
+fn rotated_at(site: &ClusterFolder, own: &SecretsFile) -> Result<SecretsFile, String> {
+    let unfinished = Progress::<NewSecrets>::load(site)?;
+    if let Some(progress) = unfinished.filter(|it| it.rotation.old.data_keys == own.data_keys) {
+        return Ok(progress.rotation.new);
+    }
+    let theirs = SecretsFile::parse(&site.read(SECRETS)?)?;
+    // Otherwise that site may be the one that is behind, and its key may have leaked.
+    let has_replaced_own = site.path.join(archived(own)).exists() && theirs.data_keys != own.data_keys;
+    if has_replaced_own && theirs.data_keys.len() == 1 {
+        return Ok(theirs);
+    }
+    Err("--data-key-of needs an unfinished rotation from this site's data key, or finished ones that have replaced it".to_owned())
+}
+
+/// Where a cluster's directory keeps secrets that it has replaced.
+fn archived(secrets: &SecretsFile) -> String {
+    format!("{OLD_KEYS}/secrets-{}.toml", ids(secrets).data_keys.concat())
 }
 
 impl NewSecrets {
@@ -106,7 +120,7 @@ impl Rotation for NewSecrets {
     }
 
     fn write(&self, phase: usize, folder: &ClusterFolder) -> Result<(), String> {
-        folder.write(&format!("{OLD_KEYS}/secrets-{}.toml", self.old_data_key_id()), &self.old.text())?;
+        folder.write(&archived(&self.old), &self.old.text())?;
         if phase > 0 {
             folder.write("admin.key", &(self.new.admin_keys.concat() + "\n"))?;
         }
