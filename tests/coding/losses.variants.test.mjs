@@ -1,12 +1,13 @@
 // Acknowledged writes survive the loss of as many disks as their code has parity shards.
 
 import assert from "node:assert/strict";
-import { cpSync, rmSync } from "node:fs";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
-import { Server } from "../harness/server.mjs";
+import { Server, startServers } from "../harness/server.mjs";
+import { binary } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
 import { Mirror } from "../mirror/sites.mjs";
 import { destroy, filesOf, startCoded, untilFiles, untilHealthy, Written } from "./cluster.mjs";
@@ -91,4 +92,18 @@ test("a mirror copies again what a standby has lost with too many shards, before
   assert.match(await mirror.exits(0, "--promote", "--dry-run"), /has lost shards/);
   assert.equal((await mirror.pass()).copied, written.bodies.size);
   await written.assertReadable(servers[0], "after the pass");
+});
+
+test("`cluster lost` does not count on a node that has lost its index", async (t) => {
+  const [damaged, observer, gone] = await startServers(Scope.of(t), 3);
+  const { node_id } = (await observer.cli.status()).nodes.find((node) => node.client_url === gone.url);
+  await damaged.put("b/key", "x");
+  await gone.stop();
+  await damaged.stop();
+  writeFileSync(join(damaged.folder, "heads.redb"), Buffer.alloc(4096, 1), { flag: "r+" });
+  damaged.spawn(binary);
+  await until("it warns", async () => /only record of recent writes/.test((await observer.cli.attempt("cluster", "lost", node_id)).stdout));
+  assert.doesNotMatch(await observer.cli.run("cluster", "lost", node_id), /record of every write/);
+  assert.equal((await observer.json("cluster", "lost", node_id)).refilling_nodes.length, 1);
+  assert.equal((await observer.cli.status()).partitions.unavailable, 1024);
 });

@@ -154,23 +154,30 @@ impl Lost {
             is_truncated: details.clone().any(|it| it.corrupt_objects > it.corrupt_names.len() as u64),
             names: details.flat_map(|it| it.corrupt_names.iter().cloned()).collect(),
         };
+        let is_refilling =
+            |node: &&v1::NodeStatus| node.details.as_ref().is_some_and(|it| it.refilling_partitions > 0);
+        let refilling =
+            Vec::from_iter(status.nodes.iter().filter(is_refilling).map(|node| node.node_id.as_str()));
         let change = LayoutChange { lost, dry_run: !self.accept_loss, ..LayoutChange::default() };
         let (plan, wire) = changed(&client, &change, None).await?;
         if !self.json {
-            return print((coding::loss_text(&wire) + &self.text(&plan, &corrupt)).as_bytes());
+            return print((coding::loss_text(&wire) + &self.text(&plan, &corrupt, &refilling)).as_bytes());
         }
         let mut json = plan_json(&plan);
         json["undecodable"] = wire.undecodable.into();
         json["undecodable_bytes"] = wire.undecodable_bytes.into();
         json["corrupt_objects"] = json!(corrupt.names);
         json["corrupt_objects_truncated"] = corrupt.is_truncated.into();
+        json["refilling_nodes"] = json!(refilling);
         print_json(&json)
     }
 
-    fn text(&self, plan: &LayoutPlan, corrupt: &Corrupt) -> String {
+    fn text(&self, plan: &LayoutPlan, corrupt: &Corrupt, refilling: &[&str]) -> String {
         let mut text = match (plan.outdated, plan.gone) {
-            (0, 0) => "the other nodes have a quorum of every partition, and so the record of every write\n"
-                .to_owned(),
+            (0, 0) if refilling.is_empty() => {
+                "the other nodes have a quorum of every partition, and so the record of every write\n"
+                    .to_owned()
+            }
             (0, _) => String::new(),
             (outdated, _) => format!(
                 "{outdated} partitions have lost their quorum: recent writes and deletes may be missing\n"
@@ -181,6 +188,13 @@ impl Lost {
                 "{} partitions have no replica left: their objects are lost, except those already \
                  copied by rebalancing\n",
                 plan.gone
+            );
+        }
+        if !refilling.is_empty() {
+            text += &format!(
+                "these nodes have lost records of their own, so the lost nodes may have the only record of recent writes and \
+                 deletes: {}\n",
+                refilling.join(", ")
             );
         }
         if !corrupt.names.is_empty() {

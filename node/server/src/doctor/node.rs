@@ -51,7 +51,7 @@ fn refill(node: &NodeStatus, details: &NodeDetails) -> Option<Finding> {
         Finding::critical(
             "corruption",
             format!("{} is refilling its index from other replicas in {partitions} partitions", name_of(node)),
-            "start any node that is down, and run `holdfast cluster lost` for one whose disk is gone. If this still lasts, too few replicas remain: start this node once with --accept-loss",
+            "start any node that is down, and run `holdfast cluster lost` for one whose disk is gone. If this still lasts, too few replicas remain: start this node once with --accept-loss, which may lose recent writes",
         )
     })
 }
