@@ -97,7 +97,7 @@ test("a failback does not revive what a rotation at the promoted site has ended"
   await mirror.pass();
   await mirror.exits(0, "--promote");
   await b.cli.run(...rotation("b"));
-  await back.exits(0, "--overwrite");
+  assert.match(await back.exits(0, "--overwrite"), /It has missed a rotation/);
   assert.match(await back.exits(4, "--promote"), /the source has replaced the data key that the target still has/);
 
   // Without --yes it stops before its last phase, and still accepts the old key.
