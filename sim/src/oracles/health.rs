@@ -7,7 +7,7 @@ use holdfast::ClusterStatus;
 use holdfast_core::coding::Coding;
 use holdfast_core::ids::{NodeId, Partition};
 use holdfast_core::partition_set::PartitionSet;
-use holdfast_core::placement::Layout;
+use holdfast_core::placement::{Layout, has_majority};
 
 use super::{Oracles, State, Violation};
 use crate::excuses::{Check, Excuse};
@@ -107,7 +107,8 @@ impl Report<'_> {
         let reachable = BTreeSet::from_iter(reachable.map(|node| node.node_id));
         let lacking = self.lacking();
         let mut whole_max = 0;
-        let mut unavailable = 0;
+        let mut unavailable_min = 0;
+        let mut unavailable_max = 0;
         let mut moving = 0;
         for partition in Partition::all() {
             let place = self.layout.partition(partition);
@@ -116,7 +117,13 @@ impl Report<'_> {
             let is_complete =
                 place.replicas.len() >= self.layout.replication.into() && !lacking.contains(&partition);
             whole_max += u32::from(is_complete && groups().all(|group| votes(group) == group.len()));
-            unavailable += u32::from(groups().any(|group| 2 * votes(group) <= group.len()));
+            unavailable_min += u32::from(groups().any(|group| 2 * votes(group) <= group.len()));
+            // A replica that has lost its promise is reachable, but does not vote until it has recovered that.
+            let must_vote = |node: NodeId| {
+                let replica = self.state.replicas.get(&node);
+                reachable.contains(&node) && replica.is_none_or(|it| !it.lost_promises.contains(partition))
+            };
+            unavailable_max += u32::from(!groups().all(|group| has_majority(group, must_vote)));
             let is_converting = place.coding == Coding::Converting || place.coding.code() != self.layout.code;
             moving += u32::from(
                 place.next.is_some() || self.layout.queued.contains_key(&partition) || is_converting,
@@ -124,7 +131,7 @@ impl Report<'_> {
         }
         let counts = self.status.partitions;
         let is_true = counts.whole <= whole_max
-            && counts.unavailable == unavailable
+            && (unavailable_min..=unavailable_max).contains(&counts.unavailable)
             && counts.moving == moving
             && counts.whole + counts.degraded + counts.unavailable == u32::from(Partition::COUNT)
             && self.status.paused == self.layout.paused;
@@ -132,8 +139,8 @@ impl Report<'_> {
             return Ok(());
         }
         Err(format!(
-            "reports {counts:?}, but at most {whole_max} are healthy, {unavailable} unavailable and {moving} moving; \
-             a replica lacks records of {lacking:?}"
+            "reports {counts:?}, but at most {whole_max} are healthy, {unavailable_min} to {unavailable_max} unavailable and \
+             {moving} moving; a replica lacks records of {lacking:?}"
         ))
     }
 

@@ -504,6 +504,9 @@ impl State {
         host.lives += 1;
         host.refilling = lost.map(|lost| lost.partitions.clone()).unwrap_or_default();
         let replica = self.replicas.entry(node).or_default();
+        if let Some(lost) = lost {
+            replica.lost_promises = &replica.lost_promises | &lost.promises;
+        }
         let is_voter = |partition| self.configs.is_voter(layout, partition, node);
         // It dropped them, and its process ended before it said so.
         let is_purged = |name: &ObjectName, ballot: Ballot| {

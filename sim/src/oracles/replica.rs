@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::ids::{ObjectName, Partition};
+use holdfast_core::partition_set::PartitionSet;
 use holdfast_core::placement::Layout;
 use holdfast_core::register::Lost;
 use holdfast_core::term::{Ballot, Term};
@@ -24,6 +25,8 @@ pub(super) struct Replica {
     pub(super) purged: BTreeMap<ObjectName, Ballot>,
     /// Of these, what it could not read when it was opened last.
     pub(super) lost: BTreeSet<ObjectName>,
+    /// The partitions whose promise it has lacked at some start.
+    pub(super) lost_promises: PartitionSet,
     /// Whether all that it holds is known: not when its store could not be read through.
     pub(super) known: bool,
 }
