@@ -20,6 +20,8 @@ const HEALTH: &str = "health";
 const NOTICED_WITHIN: Duration = Duration::from_millis(1_200);
 /// Connections are open again this long after the last fault, whatever their backoff.
 const RECONNECTED_WITHIN: Duration = Duration::from_secs(8);
+/// A node shows a peer's report for 5 s. The rest is for the peer's disk and the network.
+const REPORTED_WITHIN: Duration = Duration::from_secs(7);
 /// The replica's third comparison finds a missed write, and another node asks it 30 s later.
 const COMPARED_WITHIN: Duration = Duration::from_secs(90);
 
@@ -118,11 +120,8 @@ impl Report<'_> {
                 place.replicas.len() >= self.layout.replication.into() && !lacking.contains(&partition);
             whole_max += u32::from(is_complete && groups().all(|group| votes(group) == group.len()));
             unavailable_min += u32::from(groups().any(|group| 2 * votes(group) <= group.len()));
-            // A replica that has lost its promise is reachable, but does not vote until it has recovered that.
-            let must_vote = |node: NodeId| {
-                let replica = self.state.replicas.get(&node);
-                reachable.contains(&node) && replica.is_none_or(|it| !it.lost_promises.contains(partition))
-            };
+            let must_vote =
+                |node: NodeId| reachable.contains(&node) && self.is_known_to_vote(node, partition);
             unavailable_max += u32::from(!groups().all(|group| has_majority(group, must_vote)));
             let is_converting = place.coding == Coding::Converting || place.coding.code() != self.layout.code;
             moving += u32::from(
@@ -142,6 +141,19 @@ impl Report<'_> {
             "reports {counts:?}, but at most {whole_max} are healthy, {unavailable_min} to {unavailable_max} unavailable and \
              {moving} moving; a replica lacks records of {lacking:?}"
         ))
+    }
+
+    /// A replica that has lost its promise is reachable, but does not vote until it has recovered that.
+    fn is_known_to_vote(&self, node: NodeId, partition: Partition) -> bool {
+        let Some(replica) = self.state.replicas.get(&node) else { return true };
+        let is_reported = |recovered: &Duration| {
+            let window = self.span.with_lead(REPORTED_WITHIN);
+            // Its report may have waited in a process that was paused or slow.
+            let delays = |trouble: &Trouble| matches!(trouble, Trouble::Frozen(_) | Trouble::Impaired(_));
+            *recovered < window.began && !troubles::during(window).iter().any(delays)
+        };
+        !replica.lost_promises.contains(partition)
+            && replica.recovered_promises.get(&partition).is_none_or(is_reported)
     }
 
     /// The partitions of which a replica lacks a chosen record, and must be known to.

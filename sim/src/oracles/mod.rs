@@ -344,7 +344,11 @@ impl State {
             Fact::Opened { .. } | Fact::Configured(_) => Ok(()),
             Fact::Promised { partition, term } => {
                 self.configs.check_known(layout, partition, term)?;
-                self.replicas.entry(me).or_default().promise(partition, term);
+                let replica = self.replicas.entry(me).or_default();
+                replica.promise(partition, term);
+                if replica.lost_promises.contains(partition) {
+                    replica.on_voting(&PartitionSet::from_iter([partition]), hooks::now());
+                }
                 Ok(())
             }
             Fact::Accepted { name, ballot, record, installed } => {
@@ -374,6 +378,7 @@ impl State {
                 self.hosts
                     .entry(host.to_owned())
                     .and_modify(|host| host.refilling = &host.refilling - partitions);
+                self.replicas.entry(me).or_default().on_voting(partitions, hooks::now());
                 self.on_refilled(me, layout, partitions)
             }
             Fact::Told { name, ballot } => self.replicas.entry(me).or_default().on_told(name, ballot),
@@ -504,9 +509,8 @@ impl State {
         host.lives += 1;
         host.refilling = lost.map(|lost| lost.partitions.clone()).unwrap_or_default();
         let replica = self.replicas.entry(node).or_default();
-        if let Some(lost) = lost {
-            replica.lost_promises = &replica.lost_promises | &lost.promises;
-        }
+        replica.on_voting(&Partition::all().collect(), hooks::now());
+        replica.lost_promises = lost.map(|lost| lost.promises.clone()).unwrap_or_default();
         let is_voter = |partition| self.configs.is_voter(layout, partition, node);
         // It dropped them, and its process ended before it said so.
         let is_purged = |name: &ObjectName, ballot: Ballot| {

@@ -1,6 +1,7 @@
 //! What one replica has acknowledged, and whether what it does and says later is true to that.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use holdfast_core::ids::{ObjectName, Partition};
 use holdfast_core::partition_set::PartitionSet;
@@ -25,8 +26,10 @@ pub(super) struct Replica {
     pub(super) purged: BTreeMap<ObjectName, Ballot>,
     /// Of these, what it could not read when it was opened last.
     pub(super) lost: BTreeSet<ObjectName>,
-    /// The partitions whose promise it has lacked at some start.
+    /// The partitions whose promise it has lost, so that it does not vote.
     pub(super) lost_promises: PartitionSet,
+    /// When it last recovered the lost promise of each partition.
+    pub(super) recovered_promises: BTreeMap<Partition, Duration>,
     /// Whether all that it holds is known: not when its store could not be read through.
     pub(super) known: bool,
 }
@@ -45,6 +48,13 @@ impl Replica {
         if let Err(at) = promised.binary_search(&term) {
             promised.insert(at, term);
         }
+    }
+
+    /// It votes in these partitions from `now` on.
+    pub(super) fn on_voting(&mut self, partitions: &PartitionSet, now: Duration) {
+        let recovered = self.lost_promises.iter().filter(|partition| partitions.contains(*partition));
+        self.recovered_promises.extend(recovered.map(|partition| (partition, now)));
+        self.lost_promises = &self.lost_promises - partitions;
     }
 
     pub(super) fn check_comes_back_with(&self, layout: &Layout) -> Result<(), Wrong> {
