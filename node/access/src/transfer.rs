@@ -68,6 +68,7 @@ impl<'a> Transfer<'a> {
             None => self.authorizer.settings.read(self.deadline).await?,
         };
         let data_key = settings.data_key.as_ref();
+        answer.data_key_ids = data_key.into_iter().flat_map(DataKey::each).map(|key| key.id()).collect();
         if self.level >= FeatureLevel::PINS {
             answer.version = settings.version.map_or("none".to_owned(), |version| version.to_text());
             // The export is sealed with this node's first key.

@@ -137,6 +137,12 @@ impl Settings {
         self.rest.get("former_data_key_ids").and_then(|ids| ids.get(0)?.as_str()).unwrap_or(&self.data_key_id)
     }
 
+    /// Whether these settings' cluster had rotated away from the data key with this id.
+    pub(crate) fn has_replaced(&self, data_key_id: &str) -> bool {
+        let mut former = self.rest.get("former_data_key_ids").and_then(Value::as_array).into_iter().flatten();
+        data_key_id != self.data_key_id && former.any(|id| id == data_key_id)
+    }
+
     /// An entry that `later` neither has nor has removed stays: that backup may be of an empty replacement cluster.
     fn take_credentials(&mut self, mut later: Self) {
         if self.data_key_id != later.data_key_id {

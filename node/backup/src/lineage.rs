@@ -17,6 +17,9 @@ pub struct Lineage {
     mark: u64,
     /// Rises when a backup finds a lower mark than its predecessor left, or cannot read that.
     pub era: u64,
+    /// The ids of the data keys that the cluster accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) data_key_ids: Vec<String>,
 }
 
 impl Lineage {
@@ -38,10 +41,10 @@ impl Lineage {
         };
         match ask(client, request).await? {
             None => Ok(None),
-            Some(mark) if mark < previous.mark => {
+            Some((mark, _)) if mark < previous.mark => {
                 Self::begin(client, previous.era + 1, copy_id, settings).await
             }
-            Some(mark) if is_own => Ok(Some(Self { mark, ..previous.clone() })),
+            Some((mark, data_key_ids)) if is_own => Ok(Some(Self { mark, data_key_ids, ..previous.clone() })),
             Some(_) => Self::begin(client, previous.era, copy_id, settings).await,
         }
     }
@@ -54,13 +57,21 @@ impl Lineage {
         settings: &str,
     ) -> Result<Option<Self>, Error> {
         let reader = blake3::hash([copy_id, settings].concat().as_bytes()).to_hex()[..16].to_owned();
-        let mark =
+        let answer =
             ask(client, MarkRequest { reader: reader.clone(), raise_to: 1, ..Default::default() }).await?;
-        Ok(mark.map(|mark| Self { reader, copy_id: copy_id.to_owned(), mark, era }))
+        Ok(answer.map(|(mark, data_key_ids)| Self {
+            reader,
+            copy_id: copy_id.to_owned(),
+            mark,
+            era,
+            data_key_ids,
+        }))
     }
 }
 
-async fn ask(client: &Client, mark: MarkRequest) -> Result<Option<u64>, Error> {
+/// The mark, and the ids of the cluster's data keys.
+async fn ask(client: &Client, mark: MarkRequest) -> Result<Option<(u64, Vec<String>)>, Error> {
     let request = ExportSettingsRequest { mark: Some(mark), ..Default::default() };
-    Ok(MirrorCalls::new(client).export(request).await?.mark)
+    let answer = MirrorCalls::new(client).export(request).await?;
+    Ok(answer.mark.map(|mark| (mark, answer.data_key_ids)))
 }

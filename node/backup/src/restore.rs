@@ -230,6 +230,7 @@ impl<'a> Importer<'a> {
             }
         }
         if !asked.loosen_settings {
+            check_rotation(client, archive).await?;
             let own = client.buckets().await?;
             let is_missing = |name: &str| {
                 own.iter().all(|it| it.name != name || it.created_unix_ms == 0 && it.config.is_empty())
@@ -276,6 +277,28 @@ impl<'a> Importer<'a> {
         bucket_settings::import(self.client, &self.json, options, self.may_loosen, &self.reused, self.parse)
             .await
     }
+}
+
+/// Errors if the cluster accepts credentials that a rotation had ended before the backup.
+async fn check_rotation(client: &Client, archive: &dyn Archive) -> Result<(), Error> {
+    let (_, status) = client.wire_status(None).await?;
+    let own = status.nodes.into_iter().find(|node| node.node_id == status.node_id);
+    let mut own_ids = own.map(|node| node.data_keys).unwrap_or_default();
+    let settings = crate::later::Settings::parse(&archive.settings()?)?;
+    match archive.summary().lineage.as_ref().map(|lineage| &lineage.data_key_ids) {
+        // A backup from the middle of a rotation.
+        Some(accepted) if !accepted.is_empty() => own_ids.retain(|id| !accepted.contains(id)),
+        // An older backup does not tell, so a second key may be that of its unfinished rotation.
+        _ => own_ids.truncate(1),
+    }
+    if own_ids.iter().any(|id| settings.has_replaced(id)) {
+        return Err(Error::Usage(
+            "this cluster has a data key that was replaced before the backup, so the credentials that the rotation ended could \
+             read the restored objects: give the cluster the newer secrets file, finish its rotation, or pass --overwrite --loosen-settings"
+                .to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 struct Restorer<'a> {

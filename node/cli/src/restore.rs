@@ -27,7 +27,8 @@ pub struct Restore {
     /// Also replace objects that are newer than the backup's, and bucket settings that differ
     #[arg(long)]
     overwrite: bool,
-    /// With --overwrite, also restore bucket settings that widen access or delete sooner
+    /// With --overwrite, also restore bucket settings that widen access or delete sooner, and accept a cluster that has missed a
+    /// rotation of the data key
     #[arg(long, requires = "overwrite")]
     loosen_settings: bool,
     /// Also restore objects that were private, and that later public access, share links or grants expose
