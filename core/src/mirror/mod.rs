@@ -13,4 +13,4 @@ pub use deletes::DeleteBudget;
 pub use evidence::{Doomed, Evidence, Revision, Synced, Trace};
 pub use losses::{Circumstances, Hold, Loss, Losses};
 pub use pending::Pending;
-pub use plan::{Likeness, Removals, Step, plan, take_hiding};
+pub use plan::{Likeness, Removals, Step, plan, rebuild_start, take_hiding};

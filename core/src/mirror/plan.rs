@@ -92,6 +92,15 @@ pub fn plan(
     steps
 }
 
+/// The index of the first removal, if these steps purge a version before they add it again. From there on they must not depend
+/// on the source: if that died in between, the version would be lost on both sides.
+pub fn rebuild_start(steps: &[Step]) -> Option<usize> {
+    let last_append = steps.iter().rposition(|step| matches!(step, Step::Append { .. }))?;
+    let before = &steps[..last_append];
+    let is_rebuild = before.iter().any(|step| matches!(step, Step::Remove { returns: true, .. }));
+    before.iter().position(|step| matches!(step, Step::Remove { .. })).filter(|_| is_rebuild)
+}
+
 /// Takes out of a restore's `appended` versions those that would hide the target's current object: the delete markers. If the saved
 /// history ends in a marker, it takes all, because the objects below that must not become current.
 pub fn take_hiding(appended: &mut Vec<usize>, is_marker: impl Fn(usize) -> bool) -> Vec<usize> {
@@ -137,6 +146,16 @@ mod tests {
         assert_eq!(steps("1a 2b", ""), [Append { from: 0 }, Append { from: 1 }]);
         assert_eq!(steps("1a 2b 3c", "2B"), [Append { from: 2 }]);
         assert_eq!(steps("1a 2b", "1a 2c"), []);
+    }
+
+    #[test]
+    fn a_rebuild_starts_at_its_first_removal() {
+        let start = |source, target| rebuild_start(&steps_with(Removals::AsNeeded, source, target));
+        assert_eq!(start("1a 2c", "1a 2b"), Some(0));
+        assert_eq!(start("2b 3d", "1a 2b 3c"), Some(0));
+        assert_eq!(start("1b 0a", "0a"), Some(1));
+        assert_eq!(start("1b", "1a"), None);
+        assert_eq!(start("2b 3c", "1a 2b"), None);
     }
 
     #[test]

@@ -202,6 +202,7 @@ impl Bucket {
         if !run.options.dry_run {
             guard.record(tally.losses, hold, (!tally.has_gaps).then_some(first_page)).await?;
             self.tolerate(self.save_horizon(&tally, sample).await)?;
+            self.tolerate(self.syncer.review_rebuilds().boxed().await)?;
             if tally.failed == 0 {
                 let ledger = Ledger { store: &*run.target, bucket: &pair.to };
                 self.filled.get_or_try_init(|| ledger.write(&Filled(Some(true)))).await?;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast_core::mirror::{Losses, Removals, Step, Trace};
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use holdfast_core::mirror::{Losses, Removals, Step, Trace, rebuild_start};
 use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
 
@@ -70,11 +70,19 @@ struct Attempt<'a> {
     trace: Option<Trace>,
 }
 
+/// The losses that the guard has allowed for these versions of a key.
+#[derive(PartialEq)]
+struct Admitted {
+    losses: Losses,
+    target: Vec<Item>,
+}
+
 impl Syncer {
     pub(crate) async fn sync(&self, key: &str, mut listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
         let mut attempt = 0;
         let mut refused = None;
         let mut stuck = 0;
+        let mut admitted = None;
         loop {
             let mut sides = match listed.take() {
                 Some(sides) => sides,
@@ -120,7 +128,11 @@ impl Syncer {
                 None => None,
             };
             match self
-                .apply(&Attempt { key, sides: &sides, mode, resumes: attempt == 1, trace }, &steps)
+                .apply(
+                    &Attempt { key, sides: &sides, mode, resumes: attempt == 1, trace },
+                    &steps,
+                    &mut admitted,
+                )
                 .await
             {
                 Ok(Some(_)) if sides.has_loss => {
@@ -167,7 +179,12 @@ impl Syncer {
     }
 
     /// `None`: the target has refused a version, as if the key had changed there.
-    async fn apply(&self, attempt: &Attempt<'_>, steps: &[Step]) -> Result<Option<Outcome>> {
+    async fn apply(
+        &self,
+        attempt: &Attempt<'_>,
+        steps: &[Step],
+        admitted: &mut Option<Admitted>,
+    ) -> Result<Option<Outcome>> {
         let Attempt { key, sides, mode, .. } = *attempt;
         let done = if steps.is_empty() { Outcome::Equal } else { Outcome::Differed };
         // `None` after a step that may have changed the key's current version.
@@ -183,7 +200,10 @@ impl Syncer {
         if !were_shown && !self.take(attempt, harmless, versions).await? {
             return Ok(None);
         }
-        if guarded.is_empty() || were_shown || mode == Mode::Lose && self.guard.admit(weighed.losses).await? {
+        if guarded.is_empty()
+            || were_shown
+            || mode == Mode::Lose && self.admit(sides, weighed.losses, admitted).await?
+        {
             if !self.take(attempt, guarded, versions).await? {
                 return Ok(None);
             }
@@ -200,6 +220,16 @@ impl Syncer {
         Ok(Some(Outcome::Held(weighed.losses)))
     }
 
+    /// An attempt that has changed nothing passes its admission on. Otherwise the next would be held, which would hide the error.
+    async fn admit(&self, sides: &Sides, losses: Losses, admitted: &mut Option<Admitted>) -> Result<bool> {
+        let wanted = Some(Admitted { losses, target: sides.target.clone() });
+        if *admitted != wanted && !self.guard.admit(losses).await? {
+            return Ok(false);
+        }
+        *admitted = wanted;
+        Ok(true)
+    }
+
     /// Takes or shows these steps. `false`: the target has refused a version.
     async fn take(
         &self,
@@ -208,13 +238,24 @@ impl Syncer {
         versions: &mut Option<Vec<Item>>,
     ) -> Result<bool> {
         let writes = self.writes(attempt.mode);
-        for &step in steps {
+        let rebuild_start = rebuild_start(steps).filter(|_| writes);
+        let (single, rebuilt) = steps.split_at(rebuild_start.unwrap_or(steps.len()));
+        for &step in single {
             if writes {
                 if !self.perform(attempt, step, versions).await? {
                     return Ok(false);
                 }
                 self.progress.on_changing();
             }
+            self.report(attempt, attempt.sides.effect(step), writes).await?;
+        }
+        if !rebuilt.is_empty() {
+            *versions = None;
+            if !self.rebuild(attempt.key, attempt.sides, rebuilt).boxed().await? {
+                return Ok(false);
+            }
+        }
+        for &step in rebuilt {
             self.report(attempt, attempt.sides.effect(step), writes).await?;
         }
         Ok(true)
@@ -226,12 +267,15 @@ impl Syncer {
         // An upload that it resumed might bring the corrupt file back.
         let attempt = Attempt { key, sides, mode: Mode::Copy, resumes: false, trace: None };
         let mut versions = Some(sides.target.clone());
-        for &step in steps {
+        // An unreadable version may still have intact ranges, so even that is removed only in a rebuild.
+        let first_removal = steps.iter().position(|step| matches!(step, Step::Remove { .. }));
+        let (single, rebuilt) = steps.split_at(first_removal.unwrap_or(steps.len()));
+        for &step in single {
             if !self.perform(&attempt, step, &mut versions).await? {
                 return Ok(false);
             }
         }
-        Ok(true)
+        Ok(rebuilt.is_empty() || self.rebuild(key, sides, rebuilt).boxed().await?)
     }
 
     async fn perform(

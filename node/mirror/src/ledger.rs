@@ -96,6 +96,10 @@ pub(crate) struct Held {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Revoked(pub(crate) String);
 
+/// The keys that a rebuild has begun to purge, and may not have added again.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Rebuilding(pub(crate) BTreeSet<String>);
+
 /// These records of a bucket together tell which writes have crossed.
 #[derive(Clone, Default)]
 pub(crate) struct Past {
@@ -128,6 +132,11 @@ impl Record for Recent {
 
 impl Record for Holds {
     const KIND: &'static str = "holds";
+}
+
+/// Only a cluster has it.
+impl Record for Rebuilding {
+    const KIND: &'static str = "rebuilding";
 }
 
 impl Record for Vec<Held> {

@@ -11,6 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::sleep;
+use tokio_util::sync::DropGuard;
 
 use crate::adoption::Adoption;
 use crate::bucket::{Bucket, UNNOTICED_MS_MAX};
@@ -42,6 +43,7 @@ pub struct Mirror {
     halt: Mutex<Option<Error>>,
     /// How far the target was behind when this run began. It is read only if a follower has to wait for its buckets.
     backlog_ms: Mutex<Option<u64>>,
+    _ends_rebuilds: DropGuard,
 }
 
 /// What the counts of the buckets do not show.
@@ -67,6 +69,7 @@ impl Mirror {
         let run = Arc::new(Run::new(sides, options, observer));
         let mirror = Self {
             settings: Arc::new(Settings::new(run.clone())),
+            _ends_rebuilds: run.rebuilds.ended.clone().drop_guard(),
             run,
             buckets: Mutex::default(),
             left_out: Mutex::default(),
@@ -132,6 +135,20 @@ impl Mirror {
     /// and what is [left behind](Self::left_behind).
     pub fn pass(&self) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
+            let is_done = self.try_pass().await;
+            self.finish_rebuilds().await;
+            is_done
+        })
+    }
+
+    /// Waits until each key whose versions were purged for a rebuild has them again. It needs only the target.
+    pub async fn finish_rebuilds(&self) {
+        let notice = "finishing the keys whose history is being rebuilt at the target";
+        self.run.rebuilds.finish(|| self.run.observer.on_notice(notice)).await;
+    }
+
+    fn try_pass(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
             let buckets = self.buckets.lock().clone();
             if buckets.is_empty() {
                 return Err(Kind::Invalid.because("the source has no bucket"));
@@ -158,6 +175,7 @@ impl Mirror {
             loop {
                 if self.halt.lock().is_none() {
                     let Err(error) = self.follow_buckets().await;
+                    self.finish_rebuilds().await;
                     self.wait_for(error)?;
                 }
                 sleep(BUCKETS_EVERY).await;

@@ -15,7 +15,7 @@ use node_settings::backup::Export;
 
 use crate::error::{Kind, Result};
 use crate::item::Item;
-use crate::ledger::{Filled, Held, Holds, Ledger, Standing};
+use crate::ledger::{Filled, Held, Holds, Ledger, Rebuilding, Standing};
 use crate::migration::{Arrival, HIDDEN_KEYS};
 use crate::missing;
 use crate::readable::Suspects;
@@ -47,6 +47,8 @@ pub struct Promotion<'a> {
     pub held_deletes: Option<HeldDeletes>,
     /// Also promote a bucket whose access was widened after its objects were last in sync.
     pub loosen_settings: bool,
+    /// Also promote a bucket with keys whose rebuild is unfinished.
+    pub accept_loss: bool,
 }
 
 /// What a promotion has done, or would do.
@@ -209,6 +211,14 @@ impl Promotion<'_> {
                 ));
             }
             planned.refusals.extend(self.check_held(bucket).await?);
+            if let Some(unfinished) = self.unfinished_rebuilds(bucket).await? {
+                match self.accept_loss {
+                    true => settings.warnings.push(unfinished),
+                    false => planned.refusals.push(format!(
+                        "{unfinished}: let the mirror finish, or run one pass. If the source is lost, pass --accept-loss"
+                    )),
+                }
+            }
         }
         if self.target.is_cluster() && arrivals.is_empty() {
             planned.refusals.extend(self.check_own_settings(&buckets, &configs, &settings).await?);
@@ -232,6 +242,22 @@ impl Promotion<'_> {
         Ok(is_affected.then(|| {
             "the target has corrupt objects or has lost shards: if the source still answers, one pass copies again what is unreadable"
                 .to_owned()
+        }))
+    }
+
+    /// Names the keys that a mirror has purged to add their versions again, and has not finished.
+    async fn unfinished_rebuilds(&self, bucket: &str) -> Result<Option<String>> {
+        if !self.target.is_cluster() {
+            return Ok(None);
+        }
+        let Rebuilding(keys) = self.ledger(bucket).read().await?;
+        let names =
+            Vec::from_iter(keys.iter().map(|key| format!("{bucket}/{key}").escape_debug().to_string()));
+        Ok((!names.is_empty()).then(|| {
+            format!(
+                "a mirror has not finished rebuilding {}, which may lack versions or show an older one",
+                names.join(", ")
+            )
         }))
     }
 

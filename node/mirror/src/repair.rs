@@ -66,10 +66,14 @@ impl Syncer {
             false => sides.source[from].likeness(&sides.target[at]),
         };
         let steps = plan(&source, &target, likeness, Removals::AsNeeded);
-        self.check_source(key, &sides).await.map_err(not_repaired)?;
+        if sides.source.iter().any(|item| item.is_hidden || item.is_archived || item.is_lost) {
+            return Err(not_repaired(
+                Kind::Invalid.because("the source cannot give all versions of its key"),
+            ));
+        }
         crate::key::check_possible(&sides, &steps).map_err(not_repaired)?;
         let is_dry_run = self.run.options.dry_run;
-        if !is_dry_run && !self.rewrite(key, &sides, &steps).await? {
+        if !is_dry_run && !self.rewrite(key, &sides, &steps).await.map_err(not_repaired)? {
             // Some versions may have been removed already.
             self.sync(key, None, Mode::Copy).await?;
             return Err(Kind::Changed.because("it changed at the target during its repair: repeat the pass"));
@@ -80,23 +84,5 @@ impl Syncer {
             format!("{}/{key} is unreadable at the target, and {verdict} copied again", self.pair.to);
         self.run.observer.on_notice(&notice);
         Ok(!is_dry_run)
-    }
-
-    /// Reads every version at the source. The repair of a history removes its intact copies too, which may be the last ones.
-    async fn check_source(&self, key: &str, sides: &Sides) -> Result<()> {
-        for item in sides.source.iter().filter(|item| !item.is_marker()) {
-            if item.is_hidden || item.is_archived || item.is_lost {
-                return Err(Kind::Invalid.because("the source cannot give all versions of its key"));
-            }
-            let _memory = self.run.admit(item.size).await;
-            let (_, body) =
-                self.run.source.read((&self.pair.from, key), item).await.map_err(Error::at_source)?;
-            self.run
-                .paced(body, item.size)
-                .try_for_each(|_| ready(Ok(())))
-                .await
-                .map_err(Error::at_source)?;
-        }
-        Ok(())
     }
 }

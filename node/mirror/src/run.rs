@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::{Error, Kind, Result};
+use crate::rebuild::Rebuilds;
 use crate::report::Observer;
 use crate::store::{Body, Store};
 
@@ -99,6 +100,7 @@ pub(crate) struct Run {
     /// Names the target in the source's marks.
     target_id: OnceLock<String>,
     is_target_encrypted: AtomicBool,
+    pub(crate) rebuilds: Rebuilds,
     /// The source's latest.
     survey: Mutex<Arc<Survey>>,
     /// Apart, so that large objects hold no small one up.
@@ -144,6 +146,7 @@ impl Run {
             told_of_hidden_keys: Once::new(),
             target_id: OnceLock::new(),
             is_target_encrypted: AtomicBool::new(false),
+            rebuilds: Rebuilds::default(),
             survey: Mutex::default(),
             small: Semaphore::new(SMALL_BYTES_MAX),
             large: Semaphore::new(LARGE_OBJECTS_MAX),

@@ -278,6 +278,7 @@ impl History {
             discard_target_changes: false,
             held_deletes: None,
             loosen_settings: false,
+            accept_loss: false,
         };
         let mut output = self.run_promotion(&promotion).await?;
         let is_refused = !output.failures.is_empty();
@@ -290,6 +291,7 @@ impl History {
             promotion.prefer = random.pick(&[Prefer::Source, Prefer::Target]);
             promotion.held_deletes = Some(random.pick(&[HeldDeletes::Apply, HeldDeletes::Drop]));
             promotion.loosen_settings = output.failures.iter().any(|text| text.contains("--loosen-settings"));
+            promotion.accept_loss = output.failures.iter().any(|text| text.contains("--accept-loss"));
             output = self.run_promotion(&promotion).await?;
             ensure(output.failures.is_empty(), "stuck", || format!("{:?}", output.failures))?;
         }

@@ -62,11 +62,13 @@ spec:
           ports: [{ name: metrics, containerPort: 7072 }]
           volumeMounts:
             - { name: config, mountPath: /etc/holdfast/config, readOnly: true }
+            - { name: spool, mountPath: /tmp }
             {{- range $side, $_ := $authorities }}
             - { name: {{ $side }}, mountPath: /etc/holdfast/{{ $side }}, readOnly: true }
             {{- end }}
       volumes:
         - { name: config, configMap: { name: {{ $name }} } }
+        - { name: spool, emptyDir: {} }
         {{- range $side, $secret := $authorities }}
         - { name: {{ $side }}, secret: { secretName: {{ quote $secret }}, items: [{ key: ca.crt, path: ca.crt }] } }
         {{- end }}

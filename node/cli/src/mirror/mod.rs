@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 
 use self::config::{Config, read_keys};
-use self::shown::{Shown, left_behind_text, serve_metrics, setting_text, summary, total};
+use self::shown::{Shown, left_behind_text, log, serve_metrics, setting_text, summary, total};
 use crate::failure::Failure;
 use crate::interruption::{end_by, interruption};
 use crate::moment::parse_duration;
@@ -61,6 +61,9 @@ pub struct MirrorCommand {
     /// rotation of the data key
     #[arg(long, requires = "promote")]
     loosen_settings: bool,
+    /// With --promote: accept that keys lack versions, because a mirror was killed while it rebuilt their history
+    #[arg(long, requires = "promote")]
+    accept_loss: bool,
     /// Take over target buckets that have objects of their own, as in a failback, or follow a source that went back in time. What
     /// the source lacks is lost
     #[arg(long)]
@@ -169,8 +172,13 @@ impl MirrorCommand {
             Ok(is_done) => return self.conclude(&mirror, is_done),
             Err(signal) => signal,
         };
+        let interrupted_again = interruption()?;
+        tokio::select! {
+            () = mirror.finish_rebuilds() => {}
+            _ = interrupted_again => {}
+        }
         if let Ok(Err(error)) = tokio::time::timeout(FLUSH_TIMEOUT, mirror.flush()).await {
-            eprintln!("error: {}", printable(&error.message));
+            log(&format!("error: {}", printable(&error.message)));
         }
         end_by(signal);
         Err(Failure::failed("interrupted".to_owned()))
@@ -311,6 +319,7 @@ impl MirrorCommand {
                 HeldChoice::Drop => HeldDeletes::Drop,
             }),
             loosen_settings: self.loosen_settings,
+            accept_loss: self.accept_loss,
         };
         let promoted = promotion.run().await?;
         if promoted.sources.is_empty() {

@@ -1,6 +1,7 @@
 //! What people and Prometheus see of a mirror.
 
 use std::convert::Infallible;
+use std::io::{self, Write as _};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
@@ -77,11 +78,11 @@ impl Observer for Shown {
     }
 
     fn on_notice(&self, text: &str) {
-        self.spinner.suspend(|| eprintln!("note: {}", printable(text)));
+        self.spinner.suspend(|| log(&format!("note: {}", printable(text))));
     }
 
     fn on_failure(&self, text: &str) {
-        self.spinner.suspend(|| eprintln!("error: {}", printable(text)));
+        self.spinner.suspend(|| log(&format!("error: {}", printable(text))));
     }
 }
 
@@ -95,12 +96,17 @@ impl Shown {
             let lag = if follows { format!(", lag {} s", all.lag.as_secs()) } else { String::new() };
             let text = format!("{} keys compared, {}{lag}", all.compared, summary(&all));
             if self.spinner.is_hidden() && text != last {
-                eprintln!("{text}");
+                log(&text);
             }
             self.spinner.set_message(text.clone());
             last = text;
         }
     }
+}
+
+/// Prints a line to standard error, and goes on if nobody reads it: Ctrl-C also ends the `tee` in a pipeline.
+pub(super) fn log(line: &str) {
+    drop(writeln!(io::stderr(), "{line}"));
 }
 
 /// One line, and an indented one for each change.

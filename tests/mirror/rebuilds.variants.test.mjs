@@ -1,0 +1,131 @@
+// A mirror purges a key's history at the target to add it again. An interruption must not leave the target without it.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+
+import { Scope } from "../harness/scope.mjs";
+import { assertFails, MIB } from "../harness/server.mjs";
+import { uploadFiles } from "../harness/upload-files.mjs";
+import { until, within } from "../harness/wait.mjs";
+import { history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+
+const KEY = "kept/key";
+/** So many versions take a rebuild far longer than a test takes to notice it. */
+const LONG = 150;
+
+/** Two sites that share a history, which exceeds the memory of a spool and has a delete marker. */
+async function start(t, moreVersions = 0) {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  const last = randomBytes(MIB + 1);
+  await setBucket(a, "kept", "versioning = true");
+  await a.put(KEY, randomBytes(9 * MIB));
+  await a.object("DELETE", KEY);
+  for (let number = 0; number <= moreVersions; number++) await a.put(KEY, `small ${number}`);
+  await a.put(KEY, last);
+  await mirror.pass();
+  return { a, b, mirror, last };
+}
+
+/** Each site has given the next version id to another write. */
+async function failback(t, moreVersions) {
+  const { a, b, mirror } = await start(t, moreVersions);
+  await mirror.exits(0, "--promote");
+  await a.put(KEY, "never crossed");
+  await b.put(KEY, "after the failover");
+  return { source: b, target: a, mirror: reversed(a, b), flags: ["--overwrite"] };
+}
+
+/** The target cannot read its current version. */
+async function repair(t) {
+  const { a, b, mirror, last } = await start(t);
+  await b.stop();
+  const path = uploadFiles(b.folder).find((path) => readFileSync(path).includes(last.subarray(0, 32)));
+  const bytes = readFileSync(path);
+  bytes[500_000] ^= 1;
+  writeFileSync(path, bytes, { flag: "r+" });
+  await b.start();
+  assertFails(await b.cli.attempt("get", KEY, "read-back"), /integrity/);
+  return { source: a, target: b, mirror, flags: [] };
+}
+
+/** With the target's own versions, which show any rewrite. */
+const listing = (site) => site.cli.run("versions", "list", "-r", "kept/", "--json");
+
+/** Pauses the mirror for each look at the site, and leaves it paused once that has purged several versions of a long history. */
+function pauseWhilePurging(pass, { s3 }) {
+  return until("the purge begins", async () => {
+    pass.kill("SIGSTOP");
+    const { Versions = [] } = await s3.listObjectVersions({ Bucket: "kept" });
+    if (Versions.length >= LONG) pass.kill("SIGCONT");
+    return Versions.length < LONG;
+  });
+}
+
+const INTERRUPTIONS = {
+  "the loss of the source": ({ source }) => source.stop("SIGKILL"),
+  SIGTERM: ({ pass }) => pass.kill("SIGTERM"),
+};
+
+describe("a rebuilt history", { concurrency: 2 }, () => {
+  for (const prepare of [failback, repair]) {
+    for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
+      test(`survives ${name} in a ${prepare.name}`, async (t) => {
+        const { source, target, mirror, flags } = await prepare(t);
+        const expected = await history(source, "kept");
+        const before = await listing(target);
+        // Reading the source takes seconds at this bandwidth, so the interruption would come in time to stop a read after the purge.
+        const pass = mirror.spawn(...flags, "--bandwidth=3M");
+        await until("the target's history changes", async () => (await listing(target)) !== before);
+        await interrupt({ source, pass });
+        await within(300_000, pass.name, pass.exited);
+        assert.deepEqual(await history(target, "kept"), expected);
+      });
+    }
+  }
+
+  test("survives Ctrl-C, which also ends the program that reads the mirror's output", async (t) => {
+    const { source, target, mirror } = await failback(t, LONG);
+    const expected = await history(source, "kept");
+    const pass = spawn(mirror.binary, ["mirror", ...mirror.flags, "--overwrite"], { cwd: target.scope.folder, stdio: ["ignore", "ignore", "pipe"] });
+    const exited = once(pass, "exit");
+    target.scope.defer(() => pass.kill("SIGKILL"));
+    await pauseWhilePurging(pass, target);
+    pass.stderr.destroy();
+    pass.kill("SIGINT");
+    pass.kill("SIGCONT");
+    await within(300_000, "the mirror", exited);
+    assert.deepEqual(await history(target, "kept"), expected);
+  });
+
+  test("is named by a promotion after a crash, and completed by the next pass within the same limit on deletes", async (t) => {
+    const { source, target, mirror } = await failback(t, LONG);
+    const flags = ["--overwrite", "--max-deletes=1"];
+    const pass = mirror.spawn(...flags);
+    await pauseWhilePurging(pass, target);
+    pass.kill("SIGKILL");
+    await pass.exited;
+    const choices = ["--promote", "--held-deletes=drop"];
+    assert.match(await mirror.exits(4, ...choices), /a mirror has not finished rebuilding kept\/key.*--accept-loss/);
+    assert.doesNotMatch(await mirror.exits(0, ...choices, "--accept-loss", "--dry-run"), /will be refused/);
+
+    await mirror.exits(0, ...flags);
+    assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
+    assert.doesNotMatch(await mirror.exits(0, "--promote"), /rebuilding/);
+  });
+
+  test("is not begun if its versions cannot be spooled", async (t) => {
+    const { target, mirror, flags } = await failback(t);
+    const before = await listing(target);
+    const TMPDIR = join(target.scope.folder, "missing");
+    const pass = target.scope.spawn("mirror", mirror.binary, ["mirror", ...mirror.flags, ...flags], { TMPDIR });
+    assert.equal(await within(300_000, pass.name, pass.exited), 1);
+    assert.match(pass.stderr, /kept\/key: cannot keep its versions in a temporary file in .*missing.*Set TMPDIR/);
+    assert.equal(await listing(target), before);
+  });
+});
