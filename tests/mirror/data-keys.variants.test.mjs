@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails } from "../harness/server.mjs";
 import { addUser, mcAdmin, reads } from "./accounts.mjs";
-import { anonymousStatus, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+import { altered, anonymousStatus, keysOf, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 
 const FILE = "docs/file";
 
@@ -86,6 +86,9 @@ test("a second failback does not discard a withdrawal, although the first site c
   assert.equal(await anonymousStatus(a, FILE), 401);
 });
 
+/** The CLI reads the site's present admin key, which a rotation replaces. */
+const put = (site, name) => site.cli.run("put", name, import.meta.filename);
+const MISSED = /the source has removed a data key that the target still accepts/;
 const rotation = (folder, ...flags) => ["cluster", "rotate", "secrets", "--yes", `--folder=${folder}`, ...flags];
 
 test("a failback does not revive what a rotation at the promoted site has ended", async (t) => {
@@ -97,15 +100,19 @@ test("a failback does not revive what a rotation at the promoted site has ended"
   await mirror.pass();
   await mirror.exits(0, "--promote");
   await b.cli.run(...rotation("b"));
-  assert.match(await back.exits(0, "--overwrite"), /It has missed a rotation/);
+  await put(b, "docs/newer");
+  assert.match(await back.exits(4, "--overwrite"), MISSED);
+  assert.deepEqual(await keysOf(a, "docs"), ["file"]);
+  await back.exits(0, "--overwrite", "--loosen-settings");
   assert.match(await back.exits(4, "--promote"), /the source has replaced the data key that the target still has/);
 
   // Without --yes it stops before its last phase, and still accepts the old key.
   assert.equal((await a.cli.attempt("cluster", "rotate", "secrets", "--folder=a", "--data-key-of=b")).status, 4);
-  await back.exits(0);
+  assert.match(await back.exits(4), MISSED);
   await back.exits(4, "--promote");
 
   await a.cli.run(...rotation("a"));
+  await back.exits(0);
   await back.exits(0, "--promote");
   assert.equal((await a.object("GET", FILE, { token: leaked.token })).status, 401);
 });
@@ -122,4 +129,59 @@ test("a site that has missed two rotations catches up before the failback, and t
   for (const flag of ["--overwrite", "--promote"]) await reversed(a, b).exits(0, flag);
   assert.equal((await a.object("GET", FILE, { token: fresh.token })).status, 200);
   assert.equal(await reads(a, FILE, "ann"), true);
+});
+
+test("a service copies during a rotation of the source, and after it only once the target has rotated too", async (t) => {
+  const { a, b } = await start(t);
+  assert.equal((await a.cli.attempt("cluster", "rotate", "secrets", "--folder=a")).status, 4);
+  const withKey = async (site, folder, role) => {
+    writeFileSync(join(site.scope.folder, `${folder}.key`), await site.cli.run("key", "create", `service-${folder}`, `--role=${role}`));
+    return altered(site, { token_file: `${folder}.key` });
+  };
+  assert.equal((await b.cli.attempt("cluster", "rotate", "secrets", "--folder=b", "--data-key-of=a")).status, 4);
+  const follower = await new Mirror(a.scope, await withKey(a, "a", "backup"), await withKey(b, "b", "admin")).follow();
+  const has = async (key) => (await b.cli.attempt("stat", `docs/${key}`)).status === 0;
+  await put(a, "docs/during");
+  await follower.until("it copies while both sites accept the old key", () => has("during"));
+
+  await a.cli.run(...rotation("a"));
+  await put(a, "docs/after");
+  await follower.until("it waits", () => MISSED.test(follower.stderr));
+  await follower.until("its lag grows", async () => (await follower.metric("lag_seconds", "docs")) > 3);
+  assert.equal(await has("after"), false);
+
+  await b.cli.run(...rotation("b"));
+  await follower.until("it resumes", () => has("after"));
+});
+
+test("a restore puts no newer objects into a cluster that has missed a rotation", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const folder = join(a.scope.folder, "backup");
+  await a.cli.run(...rotation("a"));
+  await put(a, FILE);
+  await a.cli.run("backup", folder);
+  assertFails(await b.cli.attempt("restore", folder), /a data key that was replaced before the backup.*--overwrite --loosen-settings/, 2);
+  assert.equal((await b.object("GET", FILE)).status, 404);
+  await b.cli.run("restore", folder, "--overwrite", "--loosen-settings");
+  assert.equal((await b.object("GET", FILE)).status, 200);
+
+  // Until its last phase, the rotation leaves the old key in place.
+  for (const flags of [["--data-key-of=a"], []]) {
+    await b.cli.run("cluster", "rotate", "secrets", "--folder=b", "--step", ...flags);
+    assertFails(await b.cli.attempt("restore", folder), /a data key that was replaced before the backup/, 2);
+  }
+  await b.cli.run("backup", "from-phase-2");
+  await b.cli.run("restore", "from-phase-2");
+  await b.cli.run(...rotation("b"));
+  await b.cli.run("restore", folder);
+});
+
+test("a promotion knows of the rotation for which a pass was refused", async (t) => {
+  const { a, b } = await start(t);
+  await a.cli.run(...rotation("a"));
+  const mirror = new Mirror(a.scope, altered(a, { token_file: "a/admin.key" }), b);
+  assert.match(await mirror.exits(4), MISSED);
+  await a.stop();
+  assert.match(await mirror.exits(4, "--promote"), /the source has replaced the data key that the target still has/);
+  await mirror.exits(0, "--promote", "--loosen-settings");
 });

@@ -61,6 +61,7 @@ impl Adoption<'_> {
     pub(crate) async fn adopt(&self, pairs: &[Pair]) -> Result<(Vec<Bucket>, Vec<Pair>)> {
         let Run { options, observer, .. } = &**self.run;
         self.check_sides(pairs)?;
+        crate::rotation::check(self.run).await?;
         let examined = Vec::from_iter(pairs.iter().map(|pair| self.examine(pair).boxed()));
         let mut candidates: Vec<_> =
             stream::iter(examined).buffered(BUCKETS_AT_ONCE).boxed().try_collect().await?;

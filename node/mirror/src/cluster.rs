@@ -208,12 +208,6 @@ impl Store for Cluster {
         ))
     }
 
-    async fn data_key_ids(&self) -> Result<Vec<String>> {
-        let (_, status) = self.client.wire_status(None).await?;
-        let own = status.nodes.into_iter().find(|node| node.node_id == status.node_id);
-        Ok(own.map(|node| node.data_keys).unwrap_or_default())
-    }
-
     async fn suspects(&self) -> Result<Suspects> {
         Ok(Suspects::of(&self.client).await?)
     }

@@ -24,6 +24,7 @@ mod readable;
 mod rebuild;
 mod repair;
 mod report;
+mod rotation;
 mod run;
 mod s3;
 mod scope;

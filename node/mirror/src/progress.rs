@@ -106,7 +106,8 @@ impl Progress {
                 return self.check_fence().await;
             }
             let _alone = self.saving.lock().await;
-            self.raise().boxed().await
+            self.raise().boxed().await?;
+            crate::rotation::check(&self.run).boxed().await
         };
         self.raises.join(request).await
     }

@@ -267,7 +267,9 @@ impl Promotion<'_> {
             return Ok(None);
         }
         let export = Export::parse(&saved.json).map_err(|error| Kind::Invalid.because(error))?;
-        Ok(export.has_rotated_past(&self.target.data_key_ids().await?).then(|| {
+        let own = survey_target(self.target, String::new()).await?;
+        let has_removed_key = saved.removed_key_ids.iter().any(|id| own.data_key_ids.contains(id));
+        Ok((has_removed_key || export.has_rotated_past(&own.data_key_ids)).then(|| {
             "the source has replaced the data key that the target still has, so the access keys and links that its rotation ended \
              would work again: run `holdfast cluster rotate secrets --data-key-of SOURCE_DIRECTORY` at the target through \
              its last phase, or pass --loosen-settings"

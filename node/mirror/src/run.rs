@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::error::{Error, Kind, Result};
 use crate::rebuild::Rebuilds;
 use crate::report::Observer;
+use crate::rotation::{DataKeys, former_key_ids_in};
 use crate::store::{Body, Store};
 
 /// A body of up to this size is held whole. A larger one takes a few such pieces at a time.
@@ -47,6 +48,8 @@ pub struct Options {
     pub prefer: Prefer,
     /// Undo the target's own changes of the source's settings, and its revocations of links and grants.
     pub discard_target_changes: bool,
+    /// Also copy to a target that accepts a data key which the source has removed.
+    pub loosen_settings: bool,
     pub max_deletes: Option<u64>,
     pub allow_empty_source: bool,
     pub bytes_per_s: Option<u64>,
@@ -79,6 +82,8 @@ pub(crate) struct Survey {
     pub(crate) settings: ExportedSettings,
     /// The text of each bucket's settings.
     configs: BTreeMap<String, String>,
+    /// The ids of the data keys that the source has rotated away from.
+    former_key_ids: Vec<String>,
 }
 
 /// What the source has answered to one request for a mark.
@@ -100,6 +105,7 @@ pub(crate) struct Run {
     /// Names the target in the source's marks.
     target_id: OnceLock<String>,
     is_target_encrypted: AtomicBool,
+    pub(crate) data_keys: Mutex<DataKeys>,
     pub(crate) rebuilds: Rebuilds,
     /// The source's latest.
     survey: Mutex<Arc<Survey>>,
@@ -146,6 +152,7 @@ impl Run {
             told_of_hidden_keys: Once::new(),
             target_id: OnceLock::new(),
             is_target_encrypted: AtomicBool::new(false),
+            data_keys: Mutex::default(),
             rebuilds: Rebuilds::default(),
             survey: Mutex::default(),
             small: Semaphore::new(SMALL_BYTES_MAX),
@@ -192,6 +199,7 @@ impl Run {
     pub(crate) async fn ask_target(&self, known_version: String) -> Result<ExportedSettings> {
         let own = survey_target(&*self.target, known_version).await?;
         self.is_target_encrypted.store(own.encrypted, Ordering::Relaxed);
+        self.data_keys.lock().on_target(&own.data_key_ids);
         self.target_id.get_or_init(|| match self.target.is_cluster() {
             true => own.cluster_id.clone(),
             false => blake3::hash(own.cluster_id.as_bytes()).to_hex()[..16].to_owned(),
@@ -220,15 +228,21 @@ impl Run {
         let mark = settings.mark.unwrap_or(0);
         let unix_ms = if settings.now_unix_ms > 0 { settings.now_unix_ms } else { unix_ms() };
         *self.began_unix_ms.lock() = unix_ms.saturating_sub(self.now_ms());
+        let accepted_key_ids = settings.data_key_ids.clone();
         if is_first || settings.version != survey.settings.version {
             let mut latest = self.survey.lock();
             let was_overtaken =
                 !Arc::ptr_eq(&latest, &survey) && is_earlier(&settings.version, &latest.settings.version);
-            survey = Arc::new(Survey { configs: configs_in(&settings.json), settings });
+            survey = Arc::new(Survey {
+                configs: configs_in(&settings.json),
+                former_key_ids: former_key_ids_in(&settings.json),
+                settings,
+            });
             if !was_overtaken {
                 *latest = survey.clone();
             }
         }
+        self.data_keys.lock().on_source(&survey.former_key_ids, &accepted_key_ids);
         Ok(Answer { survey, mark, unix_ms })
     }
 

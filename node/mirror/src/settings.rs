@@ -18,6 +18,8 @@ use crate::store::{Note, Store};
 
 /// Only mirrors of the same source compete for the saved export.
 const ATTEMPTS_MAX: usize = 8;
+/// In the metadata of a saved export.
+const REMOVED_KEYS: &str = "removed-keys";
 
 pub(crate) struct Settings {
     run: Arc<Run>,
@@ -42,6 +44,8 @@ pub(crate) struct Saved {
     address: String,
     /// The id of a source that has taken over from this one, whose credentials are outdated since.
     pub(crate) successor: Option<String>,
+    /// The ids of the target's data keys that the source has removed since this export.
+    pub(crate) removed_key_ids: Vec<String>,
     unchanged: Condition,
 }
 
@@ -248,6 +252,7 @@ impl Saved {
             false => None,
         };
         let mut note = note.unwrap_or(Note { condition: Condition::IfAbsent, ..Note::default() });
+        let removed_key_ids = note.metadata.remove(REMOVED_KEYS).unwrap_or_default();
         Ok(Self {
             json: String::from_utf8_lossy(&note.body).into_owned(),
             version: note.metadata.remove("version").unwrap_or_default(),
@@ -255,8 +260,21 @@ impl Saved {
             reader: note.metadata.remove("reader").unwrap_or_default(),
             address: note.metadata.remove("address").unwrap_or_default(),
             successor: note.metadata.remove("successor"),
+            removed_key_ids: removed_key_ids.split_whitespace().map(str::to_owned).collect(),
             unchanged: note.condition,
         })
+    }
+
+    /// They last until a later export is saved, which tells of the rotation itself.
+    pub(crate) async fn add_removed_key_ids(target: &dyn Store, source: &str, ids: &[String]) -> Result<()> {
+        let name = ("", &*note_kind(source));
+        let ids = ids.join(" ");
+        if let Some(mut note) = target.read_note(name).await.map_err(Error::at_target)?
+            && note.metadata.insert(REMOVED_KEYS.to_owned(), ids.clone()) != Some(ids)
+        {
+            target.write_note(name, note).await.map_err(Error::at_target)?;
+        }
+        Ok(())
     }
 
     /// Whether this run's source stands in the place of the one that these settings are from.

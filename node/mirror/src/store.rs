@@ -116,10 +116,6 @@ pub trait Store: Send + Sync {
     async fn versions(&self, name: Name<'_>) -> Result<Vec<Item>>;
     /// With the complete head of what the version's id names now.
     async fn read<'a>(&'a self, name: Name<'a>, item: &Item) -> Result<(Item, Body<'a>)>;
-    /// The ids of the data keys that a cluster accepts.
-    async fn data_key_ids(&self) -> Result<Vec<String>> {
-        Ok(Vec::new())
-    }
     /// The objects that it may be unable to read. An S3 store does not tell.
     async fn suspects(&self) -> Result<Suspects> {
         Ok(Suspects::Named(BTreeSet::new()))

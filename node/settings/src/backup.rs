@@ -159,17 +159,9 @@ impl Export {
                 "the {origin} is of a secured cluster, and this one has no authentication: anybody can read its objects"
             ));
         }
-        if self.shares_key(target.data_key) {
-            return None;
-        }
-        let mut warning = format!(
+        (!self.shares_key(target.data_key)).then(|| format!(
             "this cluster has another data key than the {origin}'s: access keys and signed URLs from there do not work here"
-        );
-        let own_ids = Vec::from_iter(target.data_key.into_iter().flat_map(DataKey::each).map(|key| key.id()));
-        if self.has_rotated_past(&own_ids) {
-            warning += ". It has missed a rotation, so the credentials that this has ended can read the objects here";
-        }
-        Some(warning)
+        ))
     }
 
     /// The replaced data keys on which its grants and links depend, the oldest first.

@@ -57,9 +57,9 @@ pub struct MirrorCommand {
     /// With --promote: what becomes of the deletes that the mirror has held
     #[arg(long, value_name = "CHOICE", requires = "promote")]
     held_deletes: Option<HeldChoice>,
-    /// With --promote: accept that a bucket's access was widened after its objects were last in sync, or that the target has missed a
-    /// rotation of the data key
-    #[arg(long, requires = "promote")]
+    /// Accept that the target has missed a rotation of the data key. With --promote, also accept that a bucket's access was widened
+    /// after its objects were last in sync
+    #[arg(long)]
     loosen_settings: bool,
     /// With --promote: accept that keys lack versions, because a mirror was killed while it rebuilt their history
     #[arg(long, requires = "promote")]
@@ -296,6 +296,7 @@ impl MirrorCommand {
                 Some(Side::Target) => Prefer::Target,
             },
             discard_target_changes: self.discard_target_changes,
+            loosen_settings: self.loosen_settings,
             max_deletes: self.max_deletes.or(config.max_deletes),
             allow_empty_source: self.allow_empty_source,
             interval: self.interval.unwrap_or(Duration::from_secs(60)),
