@@ -23,7 +23,7 @@ pub fn print(bytes: &[u8]) -> Result<(), Failure> {
 /// would do it again.
 pub fn report(text: &str) {
     if let Err(failure) = print(text.as_bytes()) {
-        eprintln!("warning: the operation succeeded, but {failure}");
+        drop(writeln!(io::stderr(), "warning: the operation succeeded, but {failure}"));
     }
 }
 
