@@ -12,7 +12,8 @@ import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB } from "../harness/server.mjs";
 import { uploadFiles } from "../harness/upload-files.mjs";
 import { until, within } from "../harness/wait.mjs";
-import { history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+import { LAST_REQUEST, overtaken } from "./overtaking.mjs";
+import { history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
 
 const KEY = "kept/key";
 /** So many versions take a rebuild far longer than a test takes to notice it. */
@@ -117,6 +118,34 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     await mirror.exits(0, ...flags);
     assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
     assert.doesNotMatch(await mirror.exits(0, "--promote"), /rebuilding/);
+  });
+
+  test("is not begun at a full target", async (t) => {
+    const { target, mirror } = await repair(t);
+    const before = await versions(target, "kept");
+    await target.stop();
+    target.flags.push("--reserve=1000000Gi");
+    await target.start();
+    assertFails(await target.cli.attempt("get", KEY, "read-back"), /integrity/);
+    assert.match(await mirror.exits(1), /kept\/key: .*a disk of the target has no room/);
+    assert.deepEqual(await versions(target, "kept"), before);
+  });
+
+  test("is not begun between a promotion's check and its fence", async (t) => {
+    const { source, target, mirror } = await repair(t);
+    await setBucket(source, "other", "public_read = true");
+    // Unlike a pass, the service repairs nothing.
+    const follower = await mirror.follow();
+    await follower.until("the bucket crosses", async () => (await target.cli.run("bucket", "list")).includes("other"));
+    await follower.stop();
+    const before = await listing(target);
+    let overtaking;
+    const promotion = await overtaken(source, target, LAST_REQUEST, async () => {
+      overtaking = await mirror.exits(1);
+    });
+    await promotion.exits(0, "--promote", "--loosen-settings");
+    assert.match(overtaking, /kept\/key: .*a promotion of its bucket has begun/);
+    assert.equal(await listing(target), before);
   });
 
   test("is not begun if its versions cannot be spooled", async (t) => {

@@ -369,6 +369,9 @@ impl Bucket {
             .lock()
             .on_ended(&key, matches!(outcome, Ok(Outcome::Equal | Outcome::Differed | Outcome::Kept)));
         self.has_keys.notify_one();
+        if matches!(outcome, Ok(Outcome::Equal | Outcome::Differed)) {
+            self.syncer.run.rebuilds.on_complete((&self.syncer.pair.to, &key));
+        }
         if matches!(outcome, Ok(Outcome::Differed)) {
             self.last_differed.lock().clone_from(&key);
         }

@@ -208,6 +208,16 @@ impl Store for Cluster {
         ))
     }
 
+    async fn room_bytes(&self) -> Result<u64> {
+        let (_, status) = self.client.wire_status(None).await?;
+        let holders = status.nodes.into_iter().filter(|node| node.reachable && node.replica_of > 0);
+        let rooms = holders.filter_map(|node| match node.full {
+            true => Some(0),
+            false => node.report.map(|report| report.free_bytes.saturating_sub(report.reserve_bytes())),
+        });
+        Ok(rooms.min().unwrap_or(u64::MAX))
+    }
+
     async fn suspects(&self) -> Result<Suspects> {
         Ok(Suspects::of(&self.client).await?)
     }

@@ -96,9 +96,15 @@ pub(crate) struct Held {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Revoked(pub(crate) String);
 
-/// The keys that a rebuild has begun to purge, and may not have added again.
+/// Rebuilds and a promotion exclude each other through this record.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Rebuilding(pub(crate) BTreeSet<String>);
+#[serde(default)]
+pub(crate) struct Rebuilding {
+    /// The keys that a rebuild has begun to purge, and may not have added again.
+    pub(crate) keys: BTreeSet<String>,
+    /// When a promotion began, by the target's clock. Its fence would cut off a rebuild.
+    pub(crate) promoting_unix_ms: Option<u64>,
+}
 
 /// These records of a bucket together tell which writes have crossed.
 #[derive(Clone, Default)]

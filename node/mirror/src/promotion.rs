@@ -75,7 +75,7 @@ impl Promotion<'_> {
                 return Ok(planned);
             }
             for (request, (buckets, settings)) in requests.into_iter().zip(&mut planned.sources) {
-                settings.items = self.promote(request, buckets).await?.items;
+                settings.items = self.promote_between_rebuilds(request, buckets).await?.items;
             }
             Ok(planned)
         })
@@ -250,7 +250,7 @@ impl Promotion<'_> {
         if !self.target.is_cluster() {
             return Ok(None);
         }
-        let Rebuilding(keys) = self.ledger(bucket).read().await?;
+        let Rebuilding { keys, .. } = self.ledger(bucket).read().await?;
         let names =
             Vec::from_iter(keys.iter().map(|key| format!("{bucket}/{key}").escape_debug().to_string()));
         Ok((!names.is_empty()).then(|| {
@@ -425,6 +425,42 @@ impl Promotion<'_> {
         Ok(Some(format!(
             "bucket {bucket} has {count} held deletes: pass --held-deletes apply to delete these versions, or --held-deletes drop to serve them{advice}"
         )))
+    }
+
+    /// Keeps a running mirror from beginning a rebuild that the promotion would cut off.
+    async fn promote_between_rebuilds(
+        &self,
+        request: ImportSettingsRequest,
+        buckets: &[String],
+    ) -> Result<ImportedSettings> {
+        if !self.target.is_cluster() {
+            return self.promote(request, buckets).await;
+        }
+        let promoted = async {
+            let now_unix_ms = survey_target(self.target, String::new()).await?.now_unix_ms;
+            for bucket in buckets {
+                let begin = |record: &mut Rebuilding| record.promoting_unix_ms = Some(now_unix_ms);
+                let record = self.ledger(bucket).update(begin).await?;
+                if !record.keys.is_empty() && !self.accept_loss {
+                    return Err(Kind::Conflict.because(format!(
+                        "a running mirror has begun to rebuild a key, so {} was not promoted: stop the mirror, and promote again",
+                        buckets.join(", ")
+                    )));
+                }
+            }
+            self.promote(request, buckets).await
+        };
+        let promoted = promoted.await;
+        // After an outage, the promotion may still take effect.
+        if !promoted.as_ref().is_err_and(|error| error.kind == Kind::Unavailable) {
+            for bucket in buckets {
+                let end = |record: &mut Rebuilding| record.promoting_unix_ms = None;
+                if let Err(error) = self.ledger(bucket).update(end).await {
+                    self.observer.on_notice(&error.about("no key is rebuilt for an hour").message);
+                }
+            }
+        }
+        promoted
     }
 
     async fn promote(&self, request: ImportSettingsRequest, buckets: &[String]) -> Result<ImportedSettings> {

@@ -3,7 +3,7 @@
 //! Meanwhile the target lacks those versions. So every body is spooled first, and the writes need neither the source nor the pass.
 //! If they are interrupted all the same, the record [`Rebuilding`] tells a promotion.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 
@@ -16,19 +16,23 @@ use crate::error::{Error, Kind, Result};
 use crate::item::Item;
 use crate::key::Syncer;
 use crate::ledger::{Ledger, Rebuilding};
-use crate::run::Run;
+use crate::run::{Run, survey_target};
 use crate::sides::Sides;
 use crate::spool::{Spool, SpoolWriter};
 use crate::store::{Name, Place};
 
 /// Each has its own spool.
 const REBUILDS_MAX: u32 = 4;
+/// How long a promotion that was killed keeps rebuilds from beginning.
+const PROMOTION_MS_MAX: u64 = 60 * 60 * 1000;
 
 /// The rebuilds of one run.
 pub(crate) struct Rebuilds {
     turns: Arc<Semaphore>,
     /// Held while a record is changed, so that they do not compete for it.
     recording: Mutex<()>,
+    /// The keys, as `BUCKET/KEY`, whose writes have failed. The cause may last, so no other key is purged until they are complete.
+    failed: parking_lot::Mutex<BTreeSet<String>>,
     /// Ends them with their mirror, as if its process had ended.
     pub(crate) ended: CancellationToken,
 }
@@ -51,17 +55,12 @@ enum Write {
     },
 }
 
-#[derive(Clone, Copy)]
-enum Stage {
-    Begun,
-    Ended,
-}
-
 impl Default for Rebuilds {
     fn default() -> Self {
         Self {
             turns: Arc::new(Semaphore::new(REBUILDS_MAX as usize)),
             recording: Mutex::default(),
+            failed: Default::default(),
             ended: CancellationToken::new(),
         }
     }
@@ -74,6 +73,24 @@ impl Rebuilds {
             on_waiting();
             drop(self.turns.acquire_many(REBUILDS_MAX).await);
         }
+        self.failed.lock().clear();
+    }
+
+    /// The target lacks no version of this key.
+    pub(crate) fn on_complete(&self, (bucket, key): Name<'_>) {
+        let mut failed = self.failed.lock();
+        if !failed.is_empty() {
+            failed.remove(&format!("{bucket}/{key}"));
+        }
+    }
+
+    fn check_others_are_complete(&self, (bucket, key): Name<'_>) -> Result<()> {
+        let failed = self.failed.lock();
+        match failed.first().filter(|_| !failed.contains(&format!("{bucket}/{key}"))) {
+            Some(other) => Err(Kind::Invalid
+                .because(format!("its history is not rebuilt until that of {other} is complete"))),
+            None => Ok(()),
+        }
     }
 }
 
@@ -81,7 +98,9 @@ impl Syncer {
     /// Takes these removals and appends. The target is unchanged if the source fails. `false`: the target has refused a version.
     pub(crate) async fn rebuild(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<bool> {
         let turn = self.run.rebuilds.turns.clone().acquire_owned().await;
+        self.run.rebuilds.check_others_are_complete((&self.pair.to, key))?;
         let mut rebuild = self.prepare_rebuild(key, sides, steps).await?;
+        rebuild.check_room().await?;
         // The source may have changed while it was read.
         self.progress.cover().await?;
         self.progress.follow_config().await?;
@@ -113,10 +132,10 @@ impl Syncer {
             return Ok(());
         }
         let ledger = Ledger { store: &*self.run.target, bucket: &self.pair.to };
-        for key in ledger.read::<Rebuilding>().await?.0 {
+        for key in ledger.read::<Rebuilding>().await?.keys {
             let steps = Sides::read(&self.run, &self.pair, &key).await?.steps(Removals::AsNeeded);
             if !steps.iter().any(|step| matches!(step, Step::Append { .. })) {
-                record(&self.run, (&self.pair.to, &key), Stage::Ended).await?;
+                record_ended(&self.run, (&self.pair.to, &key)).await?;
             }
         }
         Ok(())
@@ -167,13 +186,29 @@ impl Syncer {
 }
 
 impl Rebuild {
+    /// A full target would take the purges, and refuse the rest.
+    async fn check_room(&self) -> Result<()> {
+        let appended = self.writes.iter().map(|write| match write {
+            Write::Append { item, .. } => item.size,
+            Write::Remove(_) => 0,
+        });
+        let needed_bytes: u64 = appended.sum();
+        if self.run.target.room_bytes().await.map_err(Error::at_target)? > needed_bytes {
+            return Ok(());
+        }
+        Err(Kind::Invalid.because(format!(
+            "its history must be rebuilt, and a disk of the target has no room for those {needed_bytes} bytes: add space"
+        )))
+    }
+
     async fn carry_out(&mut self) -> Result<bool> {
-        record(&self.run, (&self.bucket, &self.key), Stage::Begun).await?;
+        record_begun(&self.run, (&self.bucket, &self.key)).await?;
         let is_done = self.write().await.map_err(|error| {
+            self.run.rebuilds.failed.lock().insert(format!("{}/{}", self.bucket, self.key));
             error.at_target().about("the target may lack some of its versions until the next pass")
         })?;
         if is_done {
-            record(&self.run, (&self.bucket, &self.key), Stage::Ended).await?;
+            record_ended(&self.run, (&self.bucket, &self.key)).await?;
         }
         Ok(is_done)
     }
@@ -212,15 +247,33 @@ impl Rebuild {
     }
 }
 
-async fn record(run: &Run, (bucket, key): Name<'_>, stage: Stage) -> Result<()> {
-    let _alone = run.rebuilds.recording.lock().await;
-    let change = |Rebuilding(keys): &mut Rebuilding| {
-        match stage {
-            Stage::Begun => keys.insert(key.to_owned()),
-            Stage::Ended => keys.remove(key),
-        };
+/// Errors if a promotion has begun.
+async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
+    let now_unix_ms = survey_target(&*run.target, String::new()).await?.now_unix_ms;
+    let is_promoting = |record: &Rebuilding| {
+        record.promoting_unix_ms.is_some_and(|began| now_unix_ms < began + PROMOTION_MS_MAX)
     };
-    Ledger { store: &*run.target, bucket }.update(change).await.map(drop)
+    let add = |record: &mut Rebuilding| {
+        if !is_promoting(record) {
+            record.keys.insert(key.to_owned());
+        }
+    };
+    let _alone = run.rebuilds.recording.lock().await;
+    if is_promoting(&Ledger { store: &*run.target, bucket }.update(add).await?) {
+        return Err(Kind::Invalid.because(
+            "its history must be rebuilt, and a promotion of its bucket has begun: if that was interrupted, repeat it or wait an hour",
+        ));
+    }
+    Ok(())
+}
+
+async fn record_ended(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
+    run.rebuilds.on_complete((bucket, key));
+    let remove = |record: &mut Rebuilding| {
+        record.keys.remove(key);
+    };
+    let _alone = run.rebuilds.recording.lock().await;
+    Ledger { store: &*run.target, bucket }.update(remove).await.map(drop)
 }
 
 fn spool_error(error: impl fmt::Display) -> Error {

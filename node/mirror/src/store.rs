@@ -116,6 +116,10 @@ pub trait Store: Send + Sync {
     async fn versions(&self, name: Name<'_>) -> Result<Vec<Item>>;
     /// With the complete head of what the version's id names now.
     async fn read<'a>(&'a self, name: Name<'a>, item: &Item) -> Result<(Item, Body<'a>)>;
+    /// The bytes that its fullest disk still takes. An S3 store does not tell.
+    async fn room_bytes(&self) -> Result<u64> {
+        Ok(u64::MAX)
+    }
     /// The objects that it may be unable to read. An S3 store does not tell.
     async fn suspects(&self) -> Result<Suspects> {
         Ok(Suspects::Named(BTreeSet::new()))
