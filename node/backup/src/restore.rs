@@ -103,6 +103,9 @@ pub async fn restore(
     client.use_attributes();
     let mut settings = Importer::prepare(client, archive, options, scope, parse, observer).await?;
     let mut imported = settings.rehearse(archive, observer).await?;
+    if !options.loosen_settings {
+        check_rotation(client, archive).await?;
+    }
     // A refusal of the links or grants, as in a standby, must come before any change.
     for (kind, _) in sharing.iter().filter(|(_, pages)| pages.is_some() && !options.dry_run) {
         let pages = archive.sharing(*kind)?;
@@ -230,7 +233,6 @@ impl<'a> Importer<'a> {
             }
         }
         if !asked.loosen_settings {
-            check_rotation(client, archive).await?;
             let own = client.buckets().await?;
             let is_missing = |name: &str| {
                 own.iter().all(|it| it.name != name || it.created_unix_ms == 0 && it.config.is_empty())
