@@ -19,18 +19,20 @@ fn a_full_cluster_refuses_new_objects_and_takes_deletes() {
 
     // The disk of a test is not filled up: nodes are told to keep more of it free than there is.
     restart_with(&mut cluster, &["--reserve", "8000Ti"]);
+    // A real disk shows as full long before it refuses a write. These do both at once, so any leader must have heard of it first.
+    for node in &cluster.nodes {
+        let status = || {
+            let mut command = Command::new(&node.options().binary);
+            command.args(["cluster", "status", "--endpoint", &node.url()]);
+            String::from_utf8(command.output().unwrap().stdout).unwrap()
+        };
+        play(until("all three show as full", READY_MAX, async || status().matches("disk full").count() >= 3));
+    }
     let refused = ask(&cluster, "PUT", "new", b"new");
     assert_eq!(refused.status, 507, "{}", refused.text());
     assert!(refused.text().contains("disk-full"), "{}", refused.text());
     assert_eq!(ask(&cluster, "GET", "old", b"").text(), "old");
     is_ok(ask(&cluster, "DELETE", "old", b""));
-    let status = || {
-        let mut command = Command::new(&cluster.nodes[0].options().binary);
-        command.args(["cluster", "status", "--endpoint", &cluster.nodes[0].url()]);
-        String::from_utf8(command.output().unwrap().stdout).unwrap()
-    };
-    // It may not have heard of the last one's registration yet.
-    play(until("all three show as full", READY_MAX, async || status().matches("disk full").count() >= 3));
 
     restart_with(&mut cluster, &[]);
     is_ok(ask(&cluster, "PUT", "new", b"new"));
