@@ -21,8 +21,10 @@ test("races", async (t) => {
   await t.test(`If-None-Match has one winner on each of ${KEYS} keys`, async () => {
     async function race(path) {
       const puts = writers.map((wire, index) => wire.send("PUT", path, { body: `${index}`, headers: { "if-none-match": "*" } }));
-      const outcomes = (await Promise.all(puts)).map(({ outcome }) => outcome);
-      assert.deepEqual(outcomes.toSorted(), ["200", ...Array(WRITERS - 1).fill(LOST)]);
+      const replies = await Promise.all(puts);
+      const outcomes = replies.map(({ outcome }) => outcome);
+      const report = replies.map(({ outcome, body }, index) => `${path} at node ${(index % 3) + 1}: ${outcome} ${body}`).join("\n");
+      assert.deepEqual(outcomes.toSorted(), ["200", ...Array(WRITERS - 1).fill(LOST)], report);
       assert.equal((await writers[0].send("GET", path)).body, `${outcomes.indexOf("200")}`);
     }
     let next = 0;
