@@ -51,18 +51,20 @@ test("a node that is a step ahead does not disturb the others", async (t) => {
 test("a second site rotates in step, and takes over the new credentials", async (t) => {
   const [scope, old, next] = [Scope.of(t), generation(), generation()];
   const sites = await Promise.all(["a", "b"].map((name) => Server.start(scope, name, { secrets: secretsAt(scope, FINISH, old), flags: QUICK })));
-  const mirror = (...flags) => new Mirror(scope, ...sites.map(({ url, secrets }) => ({ config: { url, token_file: secrets.cliFlag.split("=")[1] } }))).exits(0, ...flags);
+  const mirror = () => new Mirror(scope, ...sites.map(({ url, secrets }) => ({ config: { url, token_file: secrets.cliFlag.split("=")[1] } })));
   const app = await App.create(sites[0]);
   const before = await app.issue(sites[0], "before");
   for (const step of [LEARN, SWITCH, FINISH]) {
     for (const site of sites) {
-      await mirror();
+      // The first site has ended the old credentials, and the second still accepts them.
+      const isBehind = step === FINISH && site === sites[1];
+      await mirror().exits(isBehind ? 4 : 0);
       await restart(site, step, next, old);
     }
   }
   const after = await app.issue(sites[0], "after");
-  await mirror();
-  await mirror("--promote");
+  await mirror().exits(0);
+  await mirror().exits(0, "--promote");
   await assertProbes(sites[1], { ...app.lasting, ...after }, true);
   await assertProbes(sites[1], before, false);
 });
