@@ -1,0 +1,120 @@
+//! Carries out a reviewed promotion, while a mirror may still be running.
+
+use holdfast::{ImportedSetting, ImportedSettings};
+use holdfast_proto::v1::ImportSettingsRequest;
+
+use super::{HeldDeletes, Promoted, Promotion, export_of};
+use crate::error::{Kind, Result};
+use crate::ledger::{Rebuilding, Standing};
+use crate::run::survey_target;
+use crate::settings::Saved;
+
+impl Promotion<'_> {
+    /// Keeps a running mirror from beginning a rebuild that the promotion would cut off.
+    pub(super) async fn promote_between_rebuilds(
+        &self,
+        request: ImportSettingsRequest,
+        buckets: &[String],
+    ) -> Result<ImportedSettings> {
+        if !self.target.is_cluster() {
+            return self.promote(request, buckets).await;
+        }
+        let promoted = async {
+            let now_unix_ms = survey_target(self.target, String::new()).await?.now_unix_ms;
+            for bucket in buckets {
+                let begin = |record: &mut Rebuilding| record.promoting_unix_ms = Some(now_unix_ms);
+                let record = self.ledger(bucket).update(begin).await?;
+                if !record.keys.is_empty() && !self.accept_loss {
+                    return Err(Kind::Conflict.because(format!(
+                        "a running mirror has begun to rebuild a key, so {} was not promoted: stop the mirror, and promote again",
+                        buckets.join(", ")
+                    )));
+                }
+            }
+            self.promote(request, buckets).await
+        };
+        let promoted = promoted.await;
+        // After an outage, the promotion may still take effect.
+        if !promoted.as_ref().is_err_and(|error| error.kind == Kind::Unavailable) {
+            for bucket in buckets {
+                let end = |record: &mut Rebuilding| record.promoting_unix_ms = None;
+                if let Err(error) = self.ledger(bucket).update(end).await {
+                    self.observer.on_notice(&error.about("no key is rebuilt for an hour").message);
+                }
+            }
+        }
+        promoted
+    }
+
+    async fn promote(&self, request: ImportSettingsRequest, buckets: &[String]) -> Result<ImportedSettings> {
+        for bucket in buckets {
+            if self.held_deletes == Some(HeldDeletes::Apply) {
+                self.visit_held(bucket, true).await?;
+            }
+            let now_unix_ms = survey_target(self.target, String::new()).await?.now_unix_ms;
+            self.ledger(bucket)
+                .update(|standing: &mut Standing| standing.promoted_unix_ms = Some(now_unix_ms))
+                .await?;
+        }
+        // The nodes repeat this check within their write.
+        if self.is_overtaken(&request).await? {
+            return Err(Kind::Conflict.because(format!(
+                "a running mirror has brought later settings, so {} was not promoted: stop the mirror, and promote again",
+                buckets.join(", ")
+            )));
+        }
+        if !self.target.is_cluster() {
+            self.observer.on_notice("waiting until no write of a mirror can be under way");
+        }
+        let mut done = self.import(request.clone()).await?;
+        // The nodes know only of exports that have changed their settings. A mirror of version 0.3.0 sends them none.
+        if self.is_overtaken(&request).await? {
+            let late = self.catch_up(source_of(&request), buckets).await.map_err(|error| {
+                Kind::Conflict.because(format!(
+                    "{} was promoted, but lacks the settings that a running mirror has just brought: compare them with the source's ({})",
+                    buckets.join(", "),
+                    error.message
+                ))
+            })?;
+            done.items.retain(|item| late.iter().all(|later| later.name != item.name));
+            done.items.extend(late);
+        }
+        Ok(done)
+    }
+
+    /// Whether a mirror has saved another export since the request was planned.
+    async fn is_overtaken(&self, request: &ImportSettingsRequest) -> Result<bool> {
+        let Some(change) = request.mirror.as_ref().filter(|_| !request.json.is_empty()) else {
+            return Ok(false);
+        };
+        let saved = Saved::read(self.target, &change.source).await?;
+        Ok(export_of(&saved, &self.arrivals(&change.source, &change.buckets).await?) != request.json)
+    }
+
+    /// Repeats a promotion with the latest export, and answers what that has changed.
+    async fn catch_up(&self, source: &str, buckets: &[String]) -> Result<Vec<ImportedSetting>> {
+        if !self.arrivals(source, buckets).await?.is_empty() {
+            return Err(Kind::Conflict
+                .because("an S3 store's settings cannot be told from the target's own any more"));
+        }
+        self.observer.on_notice("a running mirror has brought later settings, which are merged as well");
+        let mut planned = Promoted::default();
+        let request = self.plan(source.to_owned(), buckets.to_vec(), &mut planned).await?;
+        if !planned.refusals.is_empty() {
+            return Err(Kind::Conflict.because("they conflict, widen access or came with held deletes"));
+        }
+        Ok(self.import(request).await?.items.into_iter().filter(|item| item.restored).collect())
+    }
+
+    /// The nodes refuse an export that a running mirror has overtaken.
+    pub(super) async fn import(&self, request: ImportSettingsRequest) -> Result<ImportedSettings> {
+        match self.target.import(request).await {
+            Err(error) if error.kind == Kind::Changed => Err(Kind::Conflict.because(error.message)),
+            imported => imported,
+        }
+    }
+}
+
+fn source_of(request: &ImportSettingsRequest) -> &str {
+    request.mirror.as_ref().map_or("", |change| &change.source)
+}
