@@ -18,7 +18,7 @@ use crate::backend::Backend;
 use crate::deadline::DEADLINE_DEFAULT;
 use crate::request::Put;
 
-/// Attempts with a fresh op id for a client that sent none, when a key's history has moved past the node's clock.
+/// Attempts with a fresh op id for a client that sent none, when a key's history has moved past the node's clock or has fenced the id.
 const OWN_OP_ATTEMPTS_MAX: u32 = 8;
 
 /// How far an op id may be ahead of the node's clock. A key's history refuses ids below those it has seen, so without a
@@ -101,6 +101,8 @@ impl dyn Backend {
         for _ in 1..OWN_OP_ATTEMPTS_MAX {
             match attempt(self.fresh_op(floor), false).await {
                 Err(Error { code: Code::StaleOpId(higher), .. }) => floor = higher,
+                // A slow leader's copy of the request has failed its condition, and fenced the id. The client knows of no id to replace.
+                Err(Error { code: Code::Fenced, .. }) => {}
                 answer => return answer,
             }
         }

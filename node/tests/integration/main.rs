@@ -6,6 +6,7 @@
 mod engine_cluster;
 mod engines;
 mod large_objects;
+mod own_op_ids;
 mod peer_tls;
 mod registry_contract;
 mod released_paths;
