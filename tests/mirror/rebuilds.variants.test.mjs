@@ -43,8 +43,8 @@ async function failback(t, moreVersions) {
 }
 
 /** The target cannot read its current version. */
-async function repair(t) {
-  const { a, b, mirror, last } = await start(t);
+async function repair(t, moreVersions) {
+  const { a, b, mirror, last } = await start(t, moreVersions);
   await b.stop();
   const path = uploadFiles(b.folder).find((path) => readFileSync(path).includes(last.subarray(0, 32)));
   const bytes = readFileSync(path);
@@ -71,6 +71,7 @@ function pauseWhilePurging(pass, { s3 }) {
 const INTERRUPTIONS = {
   "the loss of the source": ({ source }) => source.stop("SIGKILL"),
   SIGTERM: ({ pass }) => pass.kill("SIGTERM"),
+  SIGHUP: ({ pass }) => pass.kill("SIGHUP"),
 };
 
 describe("a rebuilt history", { concurrency: 2 }, () => {
@@ -118,6 +119,41 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     await mirror.exits(0, ...flags);
     assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
     assert.doesNotMatch(await mirror.exits(0, "--promote"), /rebuilding/);
+  });
+
+  test("is finished without the source before a promotion, even one with --accept-loss", async (t) => {
+    const { source, target, mirror } = await repair(t, LONG);
+    const expected = await history(source, "kept");
+    const pass = mirror.spawn();
+    await pauseWhilePurging(pass, target);
+    await source.stop("SIGKILL");
+    const promotion = mirror.spawn("--promote", "--accept-loss");
+    await until("the promotion waits or ends", () => /waiting/.test(promotion.stderr) || promotion.status !== undefined);
+    pass.kill("SIGCONT");
+    assert.equal(await within(300_000, promotion.name, promotion.exited), 0);
+    assert.deepEqual(await history(target, "kept"), expected);
+  });
+
+  test("is listed by the failback after a promotion with --accept-loss", async (t) => {
+    const { source, target, mirror } = await repair(t, LONG);
+    const pass = mirror.spawn();
+    await pauseWhilePurging(pass, target);
+    pass.kill("SIGKILL");
+    await mirror.exits(0, "--promote", "--accept-loss");
+    const objects = async (site) => (await site.s3.listObjectVersions({ Bucket: "kept" })).Versions?.length ?? 0;
+    const missing = (await objects(source)) - (await objects(target));
+    const listed = await reversed(source, target).lines(4);
+    assert(missing > 0);
+    assert.equal(listed.filter((line) => line.never_crossed && !line.delete_marker).length, missing);
+  });
+
+  test("is begun at a site that was promoted a moment ago", async (t) => {
+    const { source: b, target: a, mirror: back } = await failback(t);
+    for (const flag of ["--overwrite", "--promote"]) await back.exits(0, flag);
+    await b.put(KEY, "a stray write");
+    await a.put(KEY, "after the failback");
+    await new Mirror(a.scope, a, b).exits(0, "--overwrite");
+    assert.deepEqual(await history(b, "kept"), await history(a, "kept"));
   });
 
   test("is not begun at a full target", async (t) => {

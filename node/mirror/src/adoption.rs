@@ -13,7 +13,7 @@ use crate::bucket::Bucket;
 use crate::error::{Error, Kind, Result};
 use crate::guard::Guard;
 use crate::key::{Mode, Syncer};
-use crate::ledger::{Filled, Held, Holds, Horizon, Ledger, Past, Recent, Standing};
+use crate::ledger::{Filled, Held, Holds, Horizon, Ledger, Past, Rebuilding, Recent, Standing};
 use crate::mark::{continues, next_history};
 use crate::migration::Migration;
 use crate::progress::{Progress, went_back};
@@ -322,6 +322,9 @@ impl Adoption<'_> {
             let ledger = self.ledger(pair);
             if !candidate.is_standby {
                 ledger.write(&Filled(Some(false))).await?;
+                if target.is_cluster() && ledger.read::<Rebuilding>().await?.promoting_unix_ms.is_some() {
+                    ledger.update(|record: &mut Rebuilding| record.promoting_unix_ms = None).await?;
+                }
             }
             if candidate.past.is_none() || !candidate.is_standby && candidate.takeover.is_none() {
                 self.restart(candidate).await?;

@@ -186,6 +186,9 @@ impl Bucket {
         let sample = progress.sample().await?;
         let first_page = guard.on_comparing().await?;
         let settings = migration.begin().await?;
+        if !run.options.dry_run {
+            self.tolerate(self.syncer.resume_rebuild(|key| self.complete(key, mode)).boxed().await)?;
+        }
         let mut tally = self.compare(mode).await?;
         let compared = Compared {
             has_gaps: tally.has_gaps,
@@ -202,7 +205,6 @@ impl Bucket {
         if !run.options.dry_run {
             guard.record(tally.losses, hold, (!tally.has_gaps).then_some(first_page)).await?;
             self.tolerate(self.save_horizon(&tally, sample).await)?;
-            self.tolerate(self.syncer.review_rebuilds().boxed().await)?;
             if tally.failed == 0 {
                 let ledger = Ledger { store: &*run.target, bucket: &pair.to };
                 self.filled.get_or_try_init(|| ledger.write(&Filled(Some(true)))).await?;
@@ -214,6 +216,17 @@ impl Bucket {
             run.observer.on_failure(&guard.explain(hold, tally.losses));
         }
         Ok(tally)
+    }
+
+    /// Syncs one key ahead of a comparison, which meets it again if it fails. Answers whether the target has all its versions.
+    async fn complete(&self, key: String, mode: Mode) -> Result<bool> {
+        if !self.pending.lock().begin(&key, self.syncer.run.now_ms()) {
+            return Ok(false);
+        }
+        match self.sync(key, None, mode).await {
+            Err(error) if error.kind.stops_run() => Err(error),
+            outcome => Ok(matches!(outcome, Ok(Outcome::Equal | Outcome::Differed))),
+        }
     }
 
     /// A follower's comparison leaves busy keys to the watch, so only its lag tells that all have crossed.
@@ -369,9 +382,6 @@ impl Bucket {
             .lock()
             .on_ended(&key, matches!(outcome, Ok(Outcome::Equal | Outcome::Differed | Outcome::Kept)));
         self.has_keys.notify_one();
-        if matches!(outcome, Ok(Outcome::Equal | Outcome::Differed)) {
-            self.syncer.run.rebuilds.on_complete((&self.syncer.pair.to, &key));
-        }
         if matches!(outcome, Ok(Outcome::Differed)) {
             self.last_differed.lock().clone_from(&key);
         }

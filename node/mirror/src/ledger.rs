@@ -96,13 +96,15 @@ pub(crate) struct Held {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Revoked(pub(crate) String);
 
-/// Rebuilds and a promotion exclude each other through this record.
+/// The rebuilds of a bucket and its promotion exclude each other through this record.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Rebuilding {
-    /// The keys that a rebuild has begun to purge, and may not have added again.
-    pub(crate) keys: BTreeSet<String>,
-    /// When a promotion began, by the target's clock. Its fence would cut off a rebuild.
+    /// The key that a rebuild has begun to purge, and may not have added again.
+    pub(crate) key: Option<String>,
+    /// Rises while a mirror works on that key.
+    pub(crate) heartbeats: u64,
+    /// When a promotion was about to fence the mirror, by the target's clock.
     pub(crate) promoting_unix_ms: Option<u64>,
 }
 

@@ -141,9 +141,10 @@ impl Mirror {
         })
     }
 
-    /// Waits until each key whose versions were purged for a rebuild has them again. It needs only the target.
+    /// Waits until a key whose versions were purged for a rebuild has them again. It needs only the target.
     pub async fn finish_rebuilds(&self) {
-        let notice = "finishing the keys whose history is being rebuilt at the target";
+        let notice =
+            "finishing the key whose history is being rebuilt at the target, which does not need the source";
         self.run.rebuilds.finish(|| self.run.observer.on_notice(notice)).await;
     }
 

@@ -3,13 +3,16 @@
 //! Meanwhile the target lacks those versions. So every body is spooled first, and the writes need neither the source nor the pass.
 //! If they are interrupted all the same, the record [`Rebuilding`] tells a promotion.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast_core::mirror::{Removals, Step};
-use tokio::sync::{Mutex, Semaphore, oneshot};
+use holdfast_core::mirror::Step;
+use tokio::sync::{Mutex, oneshot};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{Error, Kind, Result};
@@ -21,18 +24,19 @@ use crate::sides::Sides;
 use crate::spool::{Spool, SpoolWriter};
 use crate::store::{Name, Place};
 
-/// Each has its own spool.
-const REBUILDS_MAX: u32 = 4;
-/// How long a promotion that was killed keeps rebuilds from beginning.
-const PROMOTION_MS_MAX: u64 = 60 * 60 * 1000;
+const HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
+/// A rebuild without a heartbeat for this long was interrupted.
+pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(12);
+/// How long a promotion that has failed keeps rebuilds from beginning. It outlasts every attempt at its last request.
+const PROMOTION_MS_MAX: u64 = 2 * 60 * 1000;
+/// For what the mirror writes meanwhile, and has written since the nodes last reported their free space.
+const SPARE_BYTES: u64 = 256 << 20;
 
 /// The rebuilds of one run.
+#[derive(Default)]
 pub(crate) struct Rebuilds {
-    turns: Arc<Semaphore>,
-    /// Held while a record is changed, so that they do not compete for it.
-    recording: Mutex<()>,
-    /// The keys, as `BUCKET/KEY`, whose writes have failed. The cause may last, so no other key is purged until they are complete.
-    failed: parking_lot::Mutex<BTreeSet<String>>,
+    /// They run one at a time, so that an interruption affects only one key.
+    turn: Arc<Mutex<()>>,
     /// Ends them with their mirror, as if its process had ended.
     pub(crate) ended: CancellationToken,
 }
@@ -55,41 +59,12 @@ enum Write {
     },
 }
 
-impl Default for Rebuilds {
-    fn default() -> Self {
-        Self {
-            turns: Arc::new(Semaphore::new(REBUILDS_MAX as usize)),
-            recording: Mutex::default(),
-            failed: Default::default(),
-            ended: CancellationToken::new(),
-        }
-    }
-}
-
 impl Rebuilds {
-    /// Waits for those that have outlasted their callers.
+    /// Waits for one that has outlasted its caller.
     pub(crate) async fn finish(&self, on_waiting: impl FnOnce()) {
-        if self.turns.available_permits() < REBUILDS_MAX as usize {
+        if self.turn.try_lock().is_err() {
             on_waiting();
-            drop(self.turns.acquire_many(REBUILDS_MAX).await);
-        }
-        self.failed.lock().clear();
-    }
-
-    /// The target lacks no version of this key.
-    pub(crate) fn on_complete(&self, (bucket, key): Name<'_>) {
-        let mut failed = self.failed.lock();
-        if !failed.is_empty() {
-            failed.remove(&format!("{bucket}/{key}"));
-        }
-    }
-
-    fn check_others_are_complete(&self, (bucket, key): Name<'_>) -> Result<()> {
-        let failed = self.failed.lock();
-        match failed.first().filter(|_| !failed.contains(&format!("{bucket}/{key}"))) {
-            Some(other) => Err(Kind::Invalid
-                .because(format!("its history is not rebuilt until that of {other} is complete"))),
-            None => Ok(()),
+            drop(self.turn.lock().await);
         }
     }
 }
@@ -97,8 +72,7 @@ impl Rebuilds {
 impl Syncer {
     /// Takes these removals and appends. The target is unchanged if the source fails. `false`: the target has refused a version.
     pub(crate) async fn rebuild(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<bool> {
-        let turn = self.run.rebuilds.turns.clone().acquire_owned().await;
-        self.run.rebuilds.check_others_are_complete((&self.pair.to, key))?;
+        let turn = self.run.rebuilds.turn.clone().lock_owned().await;
         let mut rebuild = self.prepare_rebuild(key, sides, steps).await?;
         rebuild.check_room().await?;
         // The source may have changed while it was read.
@@ -126,17 +100,25 @@ impl Syncer {
         Ok(is_done)
     }
 
-    /// Takes the keys that lack no version any more out of the record of interrupted rebuilds.
-    pub(crate) async fn review_rebuilds(&self) -> Result<()> {
+    /// Lets `complete` sync the key of an interrupted rebuild, and forgets that rebuild if it answers `true`.
+    pub(crate) async fn resume_rebuild<F: Future<Output = Result<bool>>>(
+        &self,
+        complete: impl FnOnce(String) -> F,
+    ) -> Result<()> {
         if !self.run.target.is_cluster() {
             return Ok(());
         }
         let ledger = Ledger { store: &*self.run.target, bucket: &self.pair.to };
-        for key in ledger.read::<Rebuilding>().await?.keys {
-            let steps = Sides::read(&self.run, &self.pair, &key).await?.steps(Removals::AsNeeded);
-            if !steps.iter().any(|step| matches!(step, Step::Append { .. })) {
-                record_ended(&self.run, (&self.pair.to, &key)).await?;
-            }
+        let Rebuilding { key: Some(key), heartbeats, .. } = ledger.read().await? else { return Ok(()) };
+        let is_abandoned = |record: &Rebuilding| record.key.is_some() && record.heartbeats == heartbeats;
+        sleep(ABANDONED_AFTER).await;
+        if is_abandoned(&ledger.read().await?) && complete(key).await? {
+            let forget = |record: &mut Rebuilding| {
+                if is_abandoned(record) {
+                    record.key = None;
+                }
+            };
+            ledger.update(forget).await?;
         }
         Ok(())
     }
@@ -192,23 +174,30 @@ impl Rebuild {
             Write::Append { item, .. } => item.size,
             Write::Remove(_) => 0,
         });
-        let needed_bytes: u64 = appended.sum();
+        let needed_bytes = appended.sum::<u64>() + SPARE_BYTES;
         if self.run.target.room_bytes().await.map_err(Error::at_target)? > needed_bytes {
             return Ok(());
         }
         Err(Kind::Invalid.because(format!(
-            "its history must be rebuilt, and a disk of the target has no room for those {needed_bytes} bytes: add space"
+            "its history must be rebuilt, and a disk of the target has no room for that: it needs {needed_bytes} free bytes above its reserve"
         )))
     }
 
     async fn carry_out(&mut self) -> Result<bool> {
-        record_begun(&self.run, (&self.bucket, &self.key)).await?;
-        let is_done = self.write().await.map_err(|error| {
-            self.run.rebuilds.failed.lock().insert(format!("{}/{}", self.bucket, self.key));
+        let run = self.run.clone();
+        let (bucket, key) = (self.bucket.clone(), self.key.clone());
+        record_begun(&run, (&bucket, &key)).await?;
+        let ledger = Ledger { store: &*run.target, bucket: &bucket };
+        let written = tokio::select! {
+            biased;
+            written = self.write() => written,
+            never = send_heartbeats(ledger, &key) => match never {},
+        };
+        let is_done = written.map_err(|error| {
             error.at_target().about("the target may lack some of its versions until the next pass")
         })?;
         if is_done {
-            record_ended(&self.run, (&self.bucket, &self.key)).await?;
+            ledger.update(|record: &mut Rebuilding| drop(record.key.take_if(|own| *own == key))).await?;
         }
         Ok(is_done)
     }
@@ -247,33 +236,42 @@ impl Rebuild {
     }
 }
 
-/// Errors if a promotion has begun.
+/// Errors if a promotion has begun, or if another key is unfinished: what has interrupted that one may last.
 async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
     let now_unix_ms = survey_target(&*run.target, String::new()).await?.now_unix_ms;
-    let is_promoting = |record: &Rebuilding| {
-        record.promoting_unix_ms.is_some_and(|began| now_unix_ms < began + PROMOTION_MS_MAX)
+    let obstacle = |record: &Rebuilding| {
+        if record.promoting_unix_ms.is_some_and(|began| now_unix_ms < began + PROMOTION_MS_MAX) {
+            return Some(
+                "a promotion of its bucket has begun: if that has failed, try again in two minutes"
+                    .to_owned(),
+            );
+        }
+        let other = record.key.as_ref().filter(|other| *other != key)?;
+        Some(format!("that of {bucket}/{other} is unfinished: the next pass completes that one first"))
     };
-    let add = |record: &mut Rebuilding| {
-        if !is_promoting(record) {
-            record.keys.insert(key.to_owned());
+    let begin = |record: &mut Rebuilding| {
+        if obstacle(record).is_none() {
+            beat(record, key);
         }
     };
-    let _alone = run.rebuilds.recording.lock().await;
-    if is_promoting(&Ledger { store: &*run.target, bucket }.update(add).await?) {
-        return Err(Kind::Invalid.because(
-            "its history must be rebuilt, and a promotion of its bucket has begun: if that was interrupted, repeat it or wait an hour",
-        ));
+    match obstacle(&Ledger { store: &*run.target, bucket }.update(begin).await?) {
+        Some(why) => Err(Kind::Invalid.because(format!("its history must be rebuilt, and {why}"))),
+        None => Ok(()),
     }
-    Ok(())
 }
 
-async fn record_ended(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
-    run.rebuilds.on_complete((bucket, key));
-    let remove = |record: &mut Rebuilding| {
-        record.keys.remove(key);
-    };
-    let _alone = run.rebuilds.recording.lock().await;
-    Ledger { store: &*run.target, bucket }.update(remove).await.map(drop)
+async fn send_heartbeats(ledger: Ledger<'_>, key: &str) -> Infallible {
+    loop {
+        sleep(HEARTBEAT_EVERY).await;
+        // If the target is down, the rebuild's own writes report that.
+        drop(ledger.update(|record| beat(record, key)).await);
+    }
+}
+
+/// Also records the key again, if another mirror has taken a stalled rebuild for an interrupted one.
+fn beat(record: &mut Rebuilding, key: &str) {
+    record.key.get_or_insert_with(|| key.to_owned());
+    record.heartbeats += 1;
 }
 
 fn spool_error(error: impl fmt::Display) -> Error {

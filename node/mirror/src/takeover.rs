@@ -13,7 +13,7 @@ use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, MarkRequest};
 
 use crate::error::{Error, Result};
 use crate::item::Item;
-use crate::ledger::{Ledger, Past};
+use crate::ledger::{Ledger, Past, Rebuilding};
 use crate::mark::continues;
 use crate::report::Change;
 use crate::run::{Pair, Run};
@@ -36,6 +36,8 @@ pub(crate) struct Takeover {
     received: Option<Past>,
     /// When the target last had all of a source, which may be this one under an earlier id.
     synced_unix_ms: Option<u64>,
+    /// The key that lacks versions at the source, because that was promoted with `--accept-loss`.
+    unfinished: Option<String>,
 }
 
 impl Takeover {
@@ -55,11 +57,13 @@ impl Takeover {
             parted_unix_ms: None,
             received,
             synced_unix_ms,
+            unfinished: None,
         };
         if !(run.target.is_cluster() && run.source.is_cluster()) {
             return Ok(takeover);
         }
         let at_source = Ledger { store: &*run.source, bucket: &pair.from };
+        takeover.unfinished = at_source.read::<Rebuilding>().await.map_err(Error::at_source)?.key;
         let Some(sent) = at_source.past(&own.cluster_id).await.map_err(Error::at_source)? else {
             return Ok(takeover);
         };
@@ -165,6 +169,7 @@ impl Takeover {
             Effect::Removes { old } | Effect::Overwrites { old, .. } if change.sharing && old.size == 0 => {
                 false
             }
+            Effect::Removes { .. } if self.unfinished.as_deref() == Some(key) => true,
             // The lock of an old version changes without that version.
             Effect::Removes { old } | Effect::Overwrites { old, .. } => {
                 !has_crossed(old.written) || old.lock().is_set() && !is_untouched

@@ -61,7 +61,7 @@ pub struct MirrorCommand {
     /// after its objects were last in sync
     #[arg(long)]
     loosen_settings: bool,
-    /// With --promote: accept that keys lack versions, because a mirror was killed while it rebuilt their history
+    /// With --promote: accept that a key lacks versions, because a mirror was killed while it rebuilt its history
     #[arg(long, requires = "promote")]
     accept_loss: bool,
     /// Take over target buckets that have objects of their own, as in a failback, or follow a source that went back in time. What

@@ -3,50 +3,19 @@
 use holdfast::{ImportedSetting, ImportedSettings};
 use holdfast_proto::v1::ImportSettingsRequest;
 
+use super::rebuilds::NewRebuilds;
 use super::{HeldDeletes, Promoted, Promotion, export_of};
 use crate::error::{Kind, Result};
-use crate::ledger::{Rebuilding, Standing};
+use crate::ledger::Standing;
 use crate::run::survey_target;
 use crate::settings::Saved;
 
 impl Promotion<'_> {
-    /// Keeps a running mirror from beginning a rebuild that the promotion would cut off.
-    pub(super) async fn promote_between_rebuilds(
+    pub(super) async fn promote(
         &self,
         request: ImportSettingsRequest,
         buckets: &[String],
     ) -> Result<ImportedSettings> {
-        if !self.target.is_cluster() {
-            return self.promote(request, buckets).await;
-        }
-        let promoted = async {
-            let now_unix_ms = survey_target(self.target, String::new()).await?.now_unix_ms;
-            for bucket in buckets {
-                let begin = |record: &mut Rebuilding| record.promoting_unix_ms = Some(now_unix_ms);
-                let record = self.ledger(bucket).update(begin).await?;
-                if !record.keys.is_empty() && !self.accept_loss {
-                    return Err(Kind::Conflict.because(format!(
-                        "a running mirror has begun to rebuild a key, so {} was not promoted: stop the mirror, and promote again",
-                        buckets.join(", ")
-                    )));
-                }
-            }
-            self.promote(request, buckets).await
-        };
-        let promoted = promoted.await;
-        // After an outage, the promotion may still take effect.
-        if !promoted.as_ref().is_err_and(|error| error.kind == Kind::Unavailable) {
-            for bucket in buckets {
-                let end = |record: &mut Rebuilding| record.promoting_unix_ms = None;
-                if let Err(error) = self.ledger(bucket).update(end).await {
-                    self.observer.on_notice(&error.about("no key is rebuilt for an hour").message);
-                }
-            }
-        }
-        promoted
-    }
-
-    async fn promote(&self, request: ImportSettingsRequest, buckets: &[String]) -> Result<ImportedSettings> {
         for bucket in buckets {
             if self.held_deletes == Some(HeldDeletes::Apply) {
                 self.visit_held(bucket, true).await?;
@@ -55,6 +24,12 @@ impl Promotion<'_> {
             self.ledger(bucket)
                 .update(|standing: &mut Standing| standing.promoted_unix_ms = Some(now_unix_ms))
                 .await?;
+        }
+        if let Some(unfinished) = self.wait_for_rebuilds(buckets, NewRebuilds::Refuse).await?
+            && !self.accept_loss
+        {
+            return Err(Kind::Conflict
+                .because(format!("{} was not promoted, because {unfinished}", buckets.join(", "))));
         }
         // The nodes repeat this check within their write.
         if self.is_overtaken(&request).await? {

@@ -2,6 +2,7 @@
 
 mod fence;
 mod held;
+mod rebuilds;
 mod review;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +40,7 @@ pub struct Promotion<'a> {
     pub held_deletes: Option<HeldDeletes>,
     /// Also promote a bucket whose access was widened after its objects were last in sync.
     pub loosen_settings: bool,
-    /// Also promote a bucket with keys whose rebuild is unfinished.
+    /// Also promote a bucket with a key whose rebuild was interrupted.
     pub accept_loss: bool,
 }
 
@@ -67,7 +68,7 @@ impl Promotion<'_> {
                 return Ok(planned);
             }
             for (request, (buckets, settings)) in requests.into_iter().zip(&mut planned.sources) {
-                settings.items = self.promote_between_rebuilds(request, buckets).await?.items;
+                settings.items = self.promote(request, buckets).await?.items;
             }
             Ok(planned)
         })

@@ -9,9 +9,10 @@ use holdfast_proto::v1::mirror_change::Prefer;
 use holdfast_proto::v1::{ImportSettingsRequest, MirrorChange};
 use node_settings::backup::Export;
 
+use super::rebuilds::NewRebuilds;
 use super::{Promoted, Promotion, export_of};
 use crate::error::{Kind, Result};
-use crate::ledger::{Filled, Holds, Rebuilding, Standing};
+use crate::ledger::{Filled, Holds, Standing};
 use crate::migration::{Arrival, HIDDEN_KEYS};
 use crate::missing;
 use crate::readable::Suspects;
@@ -28,6 +29,8 @@ impl Promotion<'_> {
         buckets: Vec<String>,
         planned: &mut Promoted,
     ) -> Result<ImportSettingsRequest> {
+        // First, because a mirror that finishes changes what there is to review.
+        let unfinished = self.wait_for_rebuilds(&buckets, NewRebuilds::Allow).await?;
         let saved = Saved::read(self.target, &source).await?;
         if self.target.is_cluster() && !saved.exists() {
             return Err(Kind::Changed.because("the target lacks the source's settings: run one pass first"));
@@ -72,6 +75,12 @@ impl Promotion<'_> {
         settings.warnings.extend(self.missing_buckets(&source).await?);
         settings.warnings.extend(self.corruption(&buckets).await?);
         planned.refusals.extend(self.check_rotation(&saved).await?);
+        if self.accept_loss {
+            settings.warnings.extend(unfinished);
+        } else {
+            let advice = "run one pass. If the source is lost, pass --accept-loss";
+            planned.refusals.extend(unfinished.map(|unfinished| format!("{unfinished}: {advice}")));
+        }
         settings
             .warnings
             .extend(arrivals.values().any(|it| it.may_hide_keys).then(|| HIDDEN_KEYS.to_owned()));
@@ -102,14 +111,6 @@ impl Promotion<'_> {
                 ));
             }
             planned.refusals.extend(self.check_held(bucket).await?);
-            if let Some(unfinished) = self.unfinished_rebuilds(bucket).await? {
-                match self.accept_loss {
-                    true => settings.warnings.push(unfinished),
-                    false => planned.refusals.push(format!(
-                        "{unfinished}: let the mirror finish, or run one pass. If the source is lost, pass --accept-loss"
-                    )),
-                }
-            }
         }
         if self.target.is_cluster() && arrivals.is_empty() {
             planned.refusals.extend(self.check_own_settings(&buckets, &configs, &settings).await?);
@@ -133,22 +134,6 @@ impl Promotion<'_> {
         Ok(is_affected.then(|| {
             "the target has corrupt objects or has lost shards: if the source still answers, one pass copies again what is unreadable"
                 .to_owned()
-        }))
-    }
-
-    /// Names the keys that a mirror has purged to add their versions again, and has not finished.
-    async fn unfinished_rebuilds(&self, bucket: &str) -> Result<Option<String>> {
-        if !self.target.is_cluster() {
-            return Ok(None);
-        }
-        let Rebuilding { keys, .. } = self.ledger(bucket).read().await?;
-        let names =
-            Vec::from_iter(keys.iter().map(|key| format!("{bucket}/{key}").escape_debug().to_string()));
-        Ok((!names.is_empty()).then(|| {
-            format!(
-                "a mirror has not finished rebuilding {}, which may lack versions or show an older one",
-                names.join(", ")
-            )
         }))
     }
 
