@@ -15,6 +15,7 @@ use node_mirror::{HeldDeletes, Kind, Mirror, Options, Pair, Prefer, Promotion, S
 use node_objects::ByteCount;
 use serde_json::json;
 use tokio::net::TcpListener;
+use tokio::signal::unix::SignalKind;
 
 use self::config::{Config, read_keys};
 use self::shown::{Shown, left_behind_text, log, serve_metrics, setting_text, summary, total};
@@ -172,10 +173,14 @@ impl MirrorCommand {
             Ok(is_done) => return self.conclude(&mirror, is_done),
             Err(signal) => signal,
         };
-        let interrupted_again = interruption()?;
+        // A closing terminal sends two hangups.
+        let interrupted_again = async {
+            while interruption()?.await == SignalKind::hangup() {}
+            Ok::<_, Failure>(())
+        };
         tokio::select! {
             () = mirror.finish_rebuilds() => {}
-            _ = interrupted_again => {}
+            again = interrupted_again => again?,
         }
         if let Ok(Err(error)) = tokio::time::timeout(FLUSH_TIMEOUT, mirror.flush()).await {
             log(&format!("error: {}", printable(&error.message)));
