@@ -200,6 +200,10 @@ impl Syncer {
         if !were_shown && !self.take(attempt, harmless, versions).await? {
             return Ok(None);
         }
+        let _admission = match mode == Mode::Lose && rebuild_start(guarded).is_some() {
+            true => Some(self.run.rebuilds.admission.lock().await),
+            false => None,
+        };
         if guarded.is_empty()
             || were_shown
             || mode == Mode::Lose && self.admit(sides, weighed.losses, admitted).await?

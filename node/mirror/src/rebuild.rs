@@ -37,6 +37,8 @@ const SPARE_BYTES: u64 = 256 << 20;
 pub(crate) struct Rebuilds {
     /// They run one at a time, so that an interruption affects only one key.
     turn: Arc<Mutex<()>>,
+    /// Held from a rebuild's admission by the guard to its end, so that waiting keys do not use up the limit on deletes.
+    pub(crate) admission: Mutex<()>,
     /// Ends them with their mirror, as if its process had ended.
     pub(crate) ended: CancellationToken,
 }
