@@ -5,6 +5,7 @@ import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
@@ -13,7 +14,7 @@ import { assertFails, MIB } from "../harness/server.mjs";
 import { uploadFiles } from "../harness/upload-files.mjs";
 import { until, within } from "../harness/wait.mjs";
 import { LAST_REQUEST, overtaken } from "./overtaking.mjs";
-import { history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
+import { altered, history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
 
 const KEY = "kept/key";
 /** So many versions take a rebuild far longer than a test takes to notice it. */
@@ -68,6 +69,39 @@ function pauseWhilePurging(pass, { s3 }) {
   });
 }
 
+/** A link to the site that holds up the first purge of a key's oldest version, until `deliver`, which waits for the site's answer. */
+async function stallingAtPurge(site) {
+  const stalled = Promise.withResolvers();
+  const proxy = createServer((client) => {
+    const node = connect(site.port, "127.0.0.1").on("error", () => {});
+    site.scope.defer(() => void node.destroy());
+    let isStalled = false;
+    node.on("data", (chunk) => client.writable && client.write(chunk));
+    client.on("error", () => {});
+    client.on("data", (chunk) => {
+      // Unlike a read, a purge ends with its version id and the field `bypass_governance`.
+      if (!isStalled && /[0-9a-f]{16}\.0\x90\x01/.test(chunk.toString("latin1"))) {
+        isStalled = true;
+        stalled.resolve({ node, chunk });
+      }
+      if (!isStalled) node.write(chunk);
+    });
+  }).listen(0, "127.0.0.1");
+  await once(proxy, "listening");
+  site.scope.defer(() => void proxy.close());
+  const purges = () => site.program.stderr.match(/"action":"purge"|Versions\/Purge/g)?.length ?? 0;
+  return {
+    side: altered(site, { url: `http://127.0.0.1:${proxy.address().port}`, endpoints_only: true }),
+    stalled: stalled.promise,
+    async deliver() {
+      const { node, chunk } = await stalled.promise;
+      const before = purges();
+      node.write(chunk);
+      await until("the site logs the purge or its refusal", () => purges() > before);
+    },
+  };
+}
+
 const INTERRUPTIONS = {
   "the loss of the source": ({ source }) => source.stop("SIGKILL"),
   SIGTERM: ({ pass }) => pass.kill("SIGTERM"),
@@ -119,6 +153,29 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     await mirror.exits(0, ...flags);
     assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
     assert.doesNotMatch(await mirror.exits(0, "--promote"), /rebuilding/);
+  });
+
+  test("survives the two hangups of a closing terminal", async (t) => {
+    const { source, target, mirror } = await repair(t, LONG);
+    const pass = mirror.spawn();
+    await pauseWhilePurging(pass, target);
+    pass.kill("SIGHUP");
+    pass.kill("SIGCONT");
+    await until("it finishes the key", () => /finishing the key/.test(pass.stderr) || pass.status !== undefined);
+    pass.kill("SIGHUP");
+    await within(300_000, pass.name, pass.exited);
+    assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
+  });
+
+  test("survives a purge of its interrupted rebuild that arrives after the next pass", async (t) => {
+    const { source, target, mirror } = await repair(t);
+    const link = await stallingAtPurge(target);
+    const pass = new Mirror(source.scope, source, link.side).spawn();
+    await within(300_000, "a purge is held up", link.stalled);
+    pass.kill("SIGKILL");
+    await mirror.exits(0);
+    await within(300_000, "the purge is answered", link.deliver());
+    assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
   });
 
   test("is finished without the source before a promotion, even one with --accept-loss", async (t) => {

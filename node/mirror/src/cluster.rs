@@ -9,6 +9,7 @@ use holdfast::{
 };
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
+use holdfast_core::history::HISTORY_ENTRIES_MAX;
 use holdfast_core::ids::SYSTEM_BUCKET;
 use holdfast_core::mirror::{Revision, Trace};
 use holdfast_core::record::BODY_BYTES_MAX;
@@ -27,13 +28,21 @@ use crate::writer::write_version;
 pub struct Cluster {
     client: Client,
     calls: MirrorCalls,
+    /// For the mirror's own records.
+    notes: Client,
     has_rows: bool,
 }
 
 impl Cluster {
     /// With `has_rows`, grants and links belong to their bucket. They name it, so it must keep its name.
     pub fn new(client: Client, has_rows: bool) -> Self {
-        Self { calls: MirrorCalls::new(&client), client, has_rows }
+        Self { calls: MirrorCalls::new(&client), notes: client.clone(), client, has_rows }
+    }
+
+    /// Reads and writes the mirror's records through another client, where a heartbeat does not queue behind an upload.
+    #[must_use]
+    pub fn with_notes_through(self, client: &Client) -> Self {
+        Self { notes: MirrorCalls::for_records(client), ..self }
     }
 
     fn stored<'a>(&self, name: Name<'a>) -> Name<'a> {
@@ -87,7 +96,7 @@ impl Store for Cluster {
     }
 
     async fn read_note(&self, name: Name<'_>) -> Result<Option<Note>> {
-        let row = match self.client.get(SYSTEM_BUCKET, &note_key(name), GetOptions::default()).await {
+        let row = match self.notes.get(SYSTEM_BUCKET, &note_key(name), GetOptions::default()).await {
             Err(error) if error.is_not_found() => return Ok(None),
             row => row?,
         };
@@ -102,11 +111,11 @@ impl Store for Cluster {
     async fn write_note(&self, name: Name<'_>, note: Note) -> Result<()> {
         let options =
             PutOptions { metadata: note.metadata, condition: note.condition, ..PutOptions::default() };
-        Ok(self.client.put(SYSTEM_BUCKET, &note_key(name), note.body, options).await.map(drop)?)
+        Ok(self.notes.put(SYSTEM_BUCKET, &note_key(name), note.body, options).await.map(drop)?)
     }
 
     async fn remove_note(&self, name: Name<'_>) -> Result<()> {
-        Ok(self.client.delete(SYSTEM_BUCKET, &note_key(name), DeleteOptions::default()).await.map(drop)?)
+        Ok(self.notes.delete(SYSTEM_BUCKET, &note_key(name), DeleteOptions::default()).await.map(drop)?)
     }
 
     async fn trace(&self, name: Name<'_>) -> Result<Option<Trace>> {
@@ -216,6 +225,15 @@ impl Store for Cluster {
             false => node.report.map(|report| report.free_bytes.saturating_sub(report.reserve_bytes())),
         });
         Ok(rooms.min().unwrap_or(u64::MAX))
+    }
+
+    /// A key's history evicts its smallest op ids, and then refuses all up to those.
+    async fn fence(&self, name: Name<'_>) -> Result<()> {
+        let (bucket, key) = self.stored(name);
+        for _ in 0..=HISTORY_ENTRIES_MAX {
+            self.client.outcome(bucket, key, self.client.fresh_op_id()).await?;
+        }
+        Ok(())
     }
 
     async fn suspects(&self) -> Result<Suspects> {

@@ -114,7 +114,11 @@ impl Syncer {
         let Rebuilding { key: Some(key), heartbeats, .. } = ledger.read().await? else { return Ok(()) };
         let is_abandoned = |record: &Rebuilding| record.key.is_some() && record.heartbeats == heartbeats;
         sleep(ABANDONED_AFTER).await;
-        if is_abandoned(&ledger.read().await?) && complete(key).await? {
+        if !is_abandoned(&ledger.read().await?) {
+            return Ok(());
+        }
+        fence_interrupted(&self.run, (&self.pair.to, &key)).await?;
+        if complete(key).await? {
             let forget = |record: &mut Rebuilding| {
                 if is_abandoned(record) {
                     record.key = None;
@@ -188,8 +192,11 @@ impl Rebuild {
     async fn carry_out(&mut self) -> Result<bool> {
         let run = self.run.clone();
         let (bucket, key) = (self.bucket.clone(), self.key.clone());
-        record_begun(&run, (&bucket, &key)).await?;
         let ledger = Ledger { store: &*run.target, bucket: &bucket };
+        if ledger.read::<Rebuilding>().await?.key.as_ref() == Some(&key) {
+            fence_interrupted(&run, (&bucket, &key)).await?;
+        }
+        record_begun(&run, (&bucket, &key)).await?;
         let written = tokio::select! {
             biased;
             written = self.write() => written,
@@ -260,6 +267,11 @@ async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
         Some(why) => Err(Kind::Invalid.because(format!("its history must be rebuilt, and {why}"))),
         None => Ok(()),
     }
+}
+
+/// A purge of an interrupted rebuild may still be on its way. It names only an id, so it would remove a version that was added again.
+async fn fence_interrupted(run: &Run, name: Name<'_>) -> Result<()> {
+    run.target.fence(name).await.map_err(Error::at_target)
 }
 
 async fn send_heartbeats(ledger: Ledger<'_>, key: &str) -> Infallible {

@@ -120,6 +120,10 @@ pub trait Store: Send + Sync {
     async fn room_bytes(&self) -> Result<u64> {
         Ok(u64::MAX)
     }
+    /// Makes sure that no earlier request for this key takes effect any more. An S3 store cannot.
+    async fn fence(&self, _name: Name<'_>) -> Result<()> {
+        Ok(())
+    }
     /// The objects that it may be unable to read. An S3 store does not tell.
     async fn suspects(&self) -> Result<Suspects> {
         Ok(Suspects::Named(BTreeSet::new()))

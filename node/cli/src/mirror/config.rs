@@ -104,23 +104,28 @@ impl Config {
         if side.region.is_some() {
             return Err(Failure::usage(format!("[{name}] has a region, so its url must begin with s3+")));
         }
-        let endpoints = side.url.split(',').flat_map(parse_endpoint).filter(|url| !url.is_empty());
-        let client = Client::new(ClientOptions {
-            timeout: ClientOptions::WHEN_STALLED,
-            ..ClientOptions::new(endpoints)
-        })?;
         let usual_file = usual("HOLDFAST_TOKEN_FILE")
             .filter(|_| token.is_none())
             .map(|file| read_text(file.as_ref()))
             .transpose()?;
-        if let Some(token) = token.or(usual_file).or(usual("HOLDFAST_TOKEN")) {
-            client.set_token(token.trim())?;
-        }
-        client.set_trust(trust);
-        if side.endpoints_only {
-            client.use_endpoints_only();
-        }
-        Ok(Box::new(Cluster::new(client, !other.is_s3())))
+        let token = token.or(usual_file).or(usual("HOLDFAST_TOKEN"));
+        let connect = || {
+            let endpoints = side.url.split(',').flat_map(parse_endpoint).filter(|url| !url.is_empty());
+            let client = Client::new(ClientOptions {
+                timeout: ClientOptions::WHEN_STALLED,
+                ..ClientOptions::new(endpoints)
+            })?;
+            if let Some(token) = &token {
+                client.set_token(token.trim())?;
+            }
+            client.set_trust(trust.clone());
+            if side.endpoints_only {
+                client.use_endpoints_only();
+            }
+            Ok::<_, Failure>(client)
+        };
+        let cluster = Cluster::new(connect()?, !other.is_s3());
+        Ok(Box::new(if is_target { cluster.with_notes_through(&connect()?) } else { cluster }))
     }
 }
 

@@ -78,7 +78,8 @@ impl Promotion<'_> {
         if self.accept_loss {
             settings.warnings.extend(unfinished);
         } else {
-            let advice = "run one pass. If the source is lost, pass --accept-loss";
+            let advice =
+                "run one pass. If the source is lost and no mirror is running any more, pass --accept-loss";
             planned.refusals.extend(unfinished.map(|unfinished| format!("{unfinished}: {advice}")));
         }
         settings
