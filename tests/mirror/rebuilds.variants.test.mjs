@@ -80,7 +80,7 @@ async function stallingAtPurge(site) {
     client.on("error", () => {});
     client.on("data", (chunk) => {
       // Unlike a read, a purge ends with its version id and the field `bypass_governance`.
-      if (!isStalled && /[0-9a-f]{16}\.0\x90\x01/.test(chunk.toString("latin1"))) {
+      if (!isStalled && /[0-9a-f]{16}\.0\x90/.test(chunk.toString("latin1"))) {
         isStalled = true;
         stalled.resolve({ node, chunk });
       }
