@@ -25,8 +25,18 @@ export const files = (folder) => readdirSync(folder, { recursive: true }).map((n
 export const fingerprint = (folder) => Object.fromEntries(files(folder).map((path) => [path, digest("sha1", readFileSync(path))]));
 export const s3 = (node) => new Wire(node.url, { accessKeyId: "any", secretAccessKey: "any" });
 
+/** The names and bytes of all files. A running node moves files, so a scan that has missed one begins again. */
+function contentsOf(folder, scansLeft = 100) {
+  try {
+    return files(folder).flatMap((path) => [path, readFileSync(path)]);
+  } catch (error) {
+    if (error.code !== "ENOENT" || scansLeft === 0) throw error;
+    return contentsOf(folder, scansLeft - 1);
+  }
+}
+
 export function readable(folder) {
-  const contents = files(folder).flatMap((path) => [path, readFileSync(path)]);
+  const contents = contentsOf(folder);
   return PLANTED.filter((word) => contents.some((bytes) => bytes.includes(`planted-${word}`)));
 }
 
