@@ -14,7 +14,7 @@ import { binary } from "../harness/settings.mjs";
 import { untilInBins, uploadFiles } from "../harness/upload-files.mjs";
 import { until } from "../harness/wait.mjs";
 import { noise, sharp } from "../images/pictures.mjs";
-import { destroy, filesOf, startCoded, storedBytes, Written } from "./cluster.mjs";
+import { destroy, filesOf, startCoded, storedBytes, untilFiles, Written } from "./cluster.mjs";
 
 test("an encrypted cluster of 4+2 serves every feature without two of its disks", async (t) => {
   const scope = Scope.of(t);
@@ -23,7 +23,8 @@ test("an encrypted cluster of 4+2 serves every feature without two of its disks"
   const [server] = servers;
   const written = new Written();
   await written.add(server, "plain");
-  assert.deepEqual(filesOf(servers), { shards: 6 * written.bodies.size, copies: 0 });
+  // If a node is slow during a put, the others keep full copies for a while.
+  await untilFiles(servers, { shards: 6 * written.bodies.size });
   assert(storedBytes(servers) < 1.6 * written.bytes, `${storedBytes(servers)} bytes store ${written.bytes}`);
   assert.deepEqual((await server.cli.status()).coding, { code: "4+2", unconverted: 0, unshrunk_bytes: 0 });
   assert.equal((await new Admin({ endpoints: [server.url] }).status()).coding, "4+2");
@@ -44,7 +45,7 @@ test("an encrypted cluster of 4+2 serves every feature without two of its disks"
   const picture = await noise(900, 900).png().toBuffer();
   assert(picture.length > MIB);
   await server.put("b/picture", picture, { "content-type": "image/png" });
-  assert.equal(filesOf(servers).copies, 0);
+  await until("no full copy is left", () => filesOf(servers).copies === 0);
   assert.deepEqual(readable(server.folder), []);
 
   // A replica that accepts a record only after the loss would restore a full copy of its object.

@@ -10,7 +10,7 @@ import { Server, startServers } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
 import { until } from "../harness/wait.mjs";
 import { Mirror } from "../mirror/sites.mjs";
-import { destroy, filesOf, startCoded, untilFiles, untilHealthy, Written } from "./cluster.mjs";
+import { destroy, startCoded, untilFiles, untilHealthy, Written } from "./cluster.mjs";
 
 const killAll = (servers) => Promise.all(servers.map((server) => server.stop("SIGKILL")));
 
@@ -19,7 +19,7 @@ test("4+2 survives the loss of each pair of its six disks", async (t) => {
   const servers = await startCoded(scope, "4+2");
   const written = new Written();
   await written.add(servers[0], "all", 20);
-  assert.equal(filesOf(servers).copies, 0);
+  await untilFiles(servers, { shards: 6 * written.bodies.size });
   await servers[5].stop("SIGKILL");
   await written.add(servers[0], "without-one", 10);
   await killAll(servers.slice(0, 5));
