@@ -165,7 +165,8 @@ fn acme_orders_renews_and_keeps_a_certificate() {
             &ca,
         ];
         let (running, url) = (serve(&files, port, &flags), format!("https://localhost:{port}/readyz"));
-        until("a renewal", PATIENCE, || async {
+        // After one failed order, the node pauses for 15 s before the first certificate, and for a minute before the second.
+        until("a renewal", 3 * PATIENCE, || async {
             let log = running.output();
             assert!(log.matches("order failed").count() < 2, "{log}");
             log.matches("a new certificate").count() >= 2
