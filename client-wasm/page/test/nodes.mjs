@@ -80,9 +80,11 @@ export async function consoleUrl(t, node, base = "/") {
         .writeHead(200, { "content-type": type, "content-security-policy": policy })
         .end(readFileSync(file));
     }
-    const upstream = forward(node, { path, method, headers }, (answer) =>
-      pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), () => undefined),
-    );
+    const upstream = forward(node, { path, method, headers }, (answer) => {
+      // The page may have been reloaded meanwhile, and `pipeline` throws for a closed stream.
+      if (response.closed || response.destroyed) return void answer.destroy();
+      pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), () => undefined);
+    });
     request.pipe(upstream.on("error", () => response.destroy()));
   });
   await once(proxy.listen(0, "127.0.0.1"), "listening");
