@@ -48,6 +48,8 @@ const RESTS: u32 = 20;
 /// No page of keys takes longer to walk over. What took longer waited, for a disk that did nothing or a peer that was
 /// away: to rest for that too would leave a replica without what it missed for minutes.
 const PAGE_TAKES_MAX: Duration = Duration::from_millis(100);
+/// How long a comparison of keys counts where digests cannot match. The manual promises a status of at most 90 s ago.
+const KEYS_COMPARED_FOR: Duration = Duration::from_secs(45);
 const DIGEST_BYTES: usize = 16;
 
 /// What is known of who holds everything.
@@ -215,6 +217,7 @@ impl AntiEntropy {
         rounds.different.retain(|partition, _| unsure.contains(*partition));
         rounds.in_vain.retain(|partition, _| unsure.contains(*partition));
         let mut doubtful = BTreeMap::new();
+        let incomparable = self.incomparable(&view);
         let (mut mine, mut kept) = (&held - &unsure, nothing.clone());
         for partition in unsure.iter() {
             let replicas = &view.layout.partition(partition).replicas;
@@ -236,7 +239,8 @@ impl AntiEntropy {
                 doubtful.insert(partition, replicas.iter().filter(answer).copied().collect());
                 // Digests of what is written all the time hardly ever match, since they are taken at different moments:
                 // only its keys can tell.
-                is_verdict_kept = rounds.own.get(partition.index()) != Some(&own[partition.index()]);
+                is_verdict_kept = incomparable.contains(partition)
+                    || rounds.own.get(partition.index()) != Some(&own[partition.index()]);
             }
             if is_verdict_kept && self.census.lock().complete.contains(partition) {
                 kept.insert(partition);
@@ -276,6 +280,20 @@ impl AntiEntropy {
             self.rebalancer.wake();
         }
         lacks_there || !(&held - &self.complete_here(&self.census.lock())).is_empty()
+    }
+
+    /// The lately confirmed partitions of which some replica hashes its digests with another data key, as during a rotation. Their
+    /// digests differ whatever they hold, so that is no reason to report them as degraded until their keys are compared again.
+    fn incomparable(&self, view: &ClusterView) -> PartitionSet {
+        let key_of = |node: &NodeId| view.nodes.get(node)?.data_keys.first();
+        let own = key_of(&self.cluster.me);
+        let others = view
+            .layout
+            .nodes
+            .keys()
+            .filter(|node| own.zip(key_of(node)).is_some_and(|(own, theirs)| own != theirs));
+        let shared = others.fold(PartitionSet::default(), |shared, node| &shared | &view.held_by(*node));
+        &shared & &self.census.lock().confirmed_within(KEYS_COMPARED_FOR)
     }
 
     /// A digest that differs once is usually a write under way, but not where this replica has refused one.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast::{AccessKey, Code, Condition};
-use holdfast_proto::v1::{ChangeLayoutRequest, SecretsStatus};
+use holdfast_proto::v1::{ChangeLayoutRequest, Check, SecretsStatus};
 use node::config::{Secrets, Security};
 use sim::cluster_node::{ADMIN_KEY, secured};
 use sim::{World, WorldOptions, scenario};
@@ -76,6 +76,29 @@ scenario!(a_rotation_survives_power_losses_and_retires_the_old_keys, options(), 
         let old = client.only("n0");
         old.set_token(&key.token).unwrap();
         assert_eq!(*old.cluster_status().await.unwrap_err().code(), Code::Unauthenticated);
+    });
+});
+
+// Its digests have another key than its peers', so they match in no partition that has a record.
+scenario!(a_node_that_switches_first_stays_healthy_under_writes, options(), |world| {
+    world.wait_whole();
+    for node in world.nodes() {
+        world.deliver_secrets(&node, secrets(PHASES[0]));
+    }
+    world.run_for(Duration::from_secs(8));
+    world.deliver_secrets("n0", secrets(PHASES[1]));
+    world.run_for(Duration::from_secs(8));
+    world.call("c0", async |client| {
+        let first = client.only("n0");
+        for number in 0..200 {
+            client.put(&format!("key-{number}"), Condition::Always, 0).await.unwrap();
+            // As `cluster wait` does, this makes the replicas compare again soon.
+            let (status, _) = first.wire_status(Some(Check::default())).await.unwrap();
+            // Its first comparison of keys fails, because that only opens the connections.
+            let is_healthy = number < 50 || status.partitions.whole == status.partitions.total;
+            assert!(is_healthy, "{:?} after {number} writes", status.partitions);
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
     });
 });
 
