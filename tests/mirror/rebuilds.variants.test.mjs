@@ -5,7 +5,6 @@ import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
@@ -14,7 +13,8 @@ import { assertFails, MIB } from "../harness/server.mjs";
 import { uploadFiles } from "../harness/upload-files.mjs";
 import { until, within } from "../harness/wait.mjs";
 import { LAST_REQUEST, overtaken } from "./overtaking.mjs";
-import { altered, history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
+import { history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
+import { PURGE_OF_OLDEST, stallingAt } from "./stalling.mjs";
 
 const KEY = "kept/key";
 /** So many versions take a rebuild far longer than a test takes to notice it. */
@@ -67,39 +67,6 @@ function pauseWhilePurging(pass, { s3 }) {
     if (Versions.length >= LONG) pass.kill("SIGCONT");
     return Versions.length < LONG;
   });
-}
-
-/** A link to the site that holds up the first purge of a key's oldest version, until `deliver`, which waits for the site's answer. */
-async function stallingAtPurge(site) {
-  const stalled = Promise.withResolvers();
-  const proxy = createServer((client) => {
-    const node = connect(site.port, "127.0.0.1").on("error", () => {});
-    site.scope.defer(() => void node.destroy());
-    let isStalled = false;
-    node.on("data", (chunk) => client.writable && client.write(chunk));
-    client.on("error", () => {});
-    client.on("data", (chunk) => {
-      // Unlike a read, a purge ends with its version id and the field `bypass_governance`.
-      if (!isStalled && /[0-9a-f]{16}\.0\x90/.test(chunk.toString("latin1"))) {
-        isStalled = true;
-        stalled.resolve({ node, chunk });
-      }
-      if (!isStalled) node.write(chunk);
-    });
-  }).listen(0, "127.0.0.1");
-  await once(proxy, "listening");
-  site.scope.defer(() => void proxy.close());
-  const purges = () => site.program.stderr.match(/"action":"purge"|Versions\/Purge/g)?.length ?? 0;
-  return {
-    side: altered(site, { url: `http://127.0.0.1:${proxy.address().port}`, endpoints_only: true }),
-    stalled: stalled.promise,
-    async deliver() {
-      const { node, chunk } = await stalled.promise;
-      const before = purges();
-      node.write(chunk);
-      await until("the site logs the purge or its refusal", () => purges() > before);
-    },
-  };
 }
 
 const INTERRUPTIONS = {
@@ -169,7 +136,7 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
 
   test("survives a purge of its interrupted rebuild that arrives after the next pass", async (t) => {
     const { source, target, mirror } = await repair(t);
-    const link = await stallingAtPurge(target);
+    const link = await stallingAt(target, PURGE_OF_OLDEST);
     const pass = new Mirror(source.scope, source, link.side).spawn();
     await within(300_000, "a purge is held up", link.stalled);
     pass.kill("SIGKILL");

@@ -15,11 +15,13 @@ use holdfast_core::mirror::{Revision, Trace};
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::system_table::SystemTable;
 use holdfast_core::versions::Lock;
+use holdfast_proto::convert::condition_to_wire;
 use holdfast_proto::v1::{self, ExportedSettings};
 use node_settings::bucket_config::parse_bucket_config;
 
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
+use crate::ledger::Held;
 use crate::readable::{Suspects, is_readable};
 use crate::sharing::ROW;
 use crate::store::{Body, Changes, Listing, Name, Note, Place, Store};
@@ -61,6 +63,23 @@ impl Cluster {
             .map(|table| (ROW, scope(SYSTEM_BUCKET, table.key(&format!("{bucket}:")))))
             .chain([("", scope(bucket, String::new()))])
             .collect()
+    }
+
+    /// Makes a change that is conditional on `copy`. The request may arrive after a later pass has given its id to another version.
+    async fn change_copy<T, F: Future<Output = Result<T, holdfast::Error>>>(
+        &self,
+        name: Name<'_>,
+        copy: &Item,
+        change: impl Fn(Condition) -> F,
+    ) -> Result<()> {
+        let changed = match change(unchanged(copy)).await.map_err(Error::from) {
+            Err(error @ Error { kind: Kind::Changed, .. }) => error,
+            result => return result.map(drop),
+        };
+        // An edit of the current version, and the removal of the one above it, give it a new native version.
+        let versions = self.versions(name).await?;
+        let same = versions.last().filter(|top| Held::copy_id(top) == Held::copy_id(copy)).ok_or(changed)?;
+        Ok(change(unchanged(same)).await.map(drop)?)
     }
 }
 
@@ -261,7 +280,11 @@ impl Store for Cluster {
             is_public: Some(like.is_public()),
             ..Default::default()
         };
-        Ok(self.calls.set_lock(request).await.map(drop)?)
+        let edit = |condition| {
+            let condition = condition_to_wire(condition);
+            self.calls.set_lock(v1::VersionRequest { condition, ..request.clone() })
+        };
+        self.change_copy(name, copy, edit).await
     }
 
     /// The source has removed it, which took an administrator there if it was locked. Compliance retention still holds.
@@ -269,10 +292,20 @@ impl Store for Cluster {
         if copy.is_held() {
             self.edit(name, copy, &Item::default()).await?;
         }
-        let ((bucket, key), mut options) = (self.stored(name), VersionOptions::default());
-        options.bypass_governance = true;
-        Ok(self.client.purge(bucket, key, Purge::Version(&copy.handle), options).await.map(drop)?)
+        let (bucket, key) = self.stored(name);
+        let purge = |condition| {
+            let mut options = VersionOptions::default();
+            options.bypass_governance = true;
+            options.condition = condition;
+            self.client.purge(bucket, key, Purge::Version(&copy.handle), options)
+        };
+        self.change_copy(name, copy, purge).await
     }
+}
+
+/// Holds of the version that was listed, and of no later one with its id.
+fn unchanged(copy: &Item) -> Condition {
+    copy.written.filter(|_| !copy.is_lost).map_or(Condition::IfAbsent, Condition::IfVersion)
 }
 
 fn note_key((bucket, kind): Name<'_>) -> String {

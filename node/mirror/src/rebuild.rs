@@ -269,7 +269,8 @@ async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
     }
 }
 
-/// A purge of an interrupted rebuild may still be on its way. It names only an id, so it would remove a version that was added again.
+/// A request of an interrupted rebuild may still be on its way. A purge whose condition still holds would remove a version that
+/// this pass has found in place.
 async fn fence_interrupted(run: &Run, name: Name<'_>) -> Result<()> {
     run.target.fence(name).await.map_err(Error::at_target)
 }

@@ -68,7 +68,7 @@ type Call<'a, T> = dyn Fn(Session) -> BoxFuture<'static, Result<T, Error>> + Syn
 
 impl Session {
     pub(super) fn operation(&self, name: Name) -> Operation {
-        Operation { name: name.real(), op: Some(self.op), retry: self.retry }
+        Operation { op: Some(self.op), retry: self.retry, ..Operation::new(name.real()) }
     }
 
     pub(super) fn put(&self, name: Name, condition: Condition, shown: &Shown) -> StreamedPut {

@@ -45,7 +45,7 @@ impl VersionsService {
         let retry = wire.retry || arrival.may_be_copy();
         let carried_out = async {
             let name = ObjectName::new(&wire.bucket, &wire.key)?;
-            let operation = Operation { name, op: op_id(&wire.op_id)?, retry };
+            let operation = Operation { op: op_id(&wire.op_id)?, retry, ..Operation::new(name) };
             let (id, condition) =
                 (version_id(&wire.version_id)?, condition_from_wire(wire.condition.as_ref())?);
             carry_out(Asked { context, operation, id, condition, wire }).await
@@ -55,6 +55,14 @@ impl VersionsService {
 }
 
 impl Asked {
+    /// A mirror's condition on a purge or an edit is about the version that it names.
+    fn with_named_condition(mut self) -> Self {
+        if self.id.is_some() && self.context.principal.is_mirror() {
+            self.operation.named = std::mem::take(&mut self.condition);
+        }
+        self
+    }
+
     fn written(&self, record: &Record) -> Result<v1::PutResponse, Error> {
         Ok(v1::PutResponse {
             info: Some(info_for(&self.context.principal, &self.operation.name.key, record)?),
@@ -128,7 +136,8 @@ impl v1::versions_server::Versions for VersionsService {
         &self,
         request: Request<v1::VersionRequest>,
     ) -> Result<Response<v1::PurgeResponse>, Status> {
-        let purge = |Asked { context, operation, id, condition, wire }| async move {
+        let purge = |asked: Asked| async move {
+            let Asked { context, operation, id, condition, wire } = asked.with_named_condition();
             let (versions, bypasses) = (self.objects.api.versions(&context), wire.bypass_governance);
             let purged = match (id, condition, wire.with_current) {
                 (Some(id), Condition::Always, false) => {
@@ -155,7 +164,8 @@ impl v1::versions_server::Versions for VersionsService {
         &self,
         request: Request<v1::VersionRequest>,
     ) -> Result<Response<v1::VersionInfo>, Status> {
-        let set = |Asked { context, operation, id, condition, wire }| async move {
+        let set = |asked: Asked| async move {
+            let Asked { context, operation, id, condition, wire } = asked.with_named_condition();
             let is_lock = (wire.retention.is_some() || wire.legal_hold.is_some())
                 && wire.tags.is_none()
                 && wire.is_public.is_none();

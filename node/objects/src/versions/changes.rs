@@ -34,6 +34,10 @@ pub struct Operation {
     pub op: Option<OpId>,
     /// An earlier try with this op id may still be on its way.
     pub retry: bool,
+    /// What must hold of the version that a purge or an edit names. A lost one counts as absent.
+    ///
+    /// A mirror gives an id to another version, or to the same one again, so the id alone would let a late request hit that one.
+    pub named: Condition,
 }
 
 /// Which versions of a key a purge removes.
@@ -59,7 +63,15 @@ pub struct Purged {
 impl Operation {
     /// With an op id of the node's own.
     pub fn new(name: ObjectName) -> Self {
-        Self { name, op: None, retry: false }
+        Self { name, op: None, retry: false, named: Condition::Always }
+    }
+
+    fn check_named(&self, entry: Option<&Entry>) -> Result<(), Error> {
+        let version = entry.map(|entry| entry.version);
+        if self.named.holds(version) {
+            return Ok(());
+        }
+        Err(Error::new(Code::ConditionFailed(version), "the version with this id has changed"))
     }
 }
 
@@ -146,11 +158,12 @@ impl VersionApi<'_> {
             if number == key.current.number && !key.current.is_marker() {
                 self.reach(name, Verb::Delete).await?.check_entry(name, &key.current)?;
             }
+            operation.check_named(entry.as_ref())?;
             // Another owner's write can take over the id `null`, and an undelete can make this version current.
-            let condition = match key.current.is_marker() {
-                _ if may_delete && (reach.is_all() || id != VersionId::Null) => Condition::Always,
-                true => Condition::IfAbsent,
-                false => Condition::IfVersion(key.current.version),
+            let takes_any = may_delete && (reach.is_all() || id != VersionId::Null);
+            let condition = match takes_any && operation.named == Condition::Always {
+                true => Condition::Always,
+                false => still_current(&key),
             };
             let changed =
                 self.change(operation, condition, Change::Remove { id, bypasses_governance }).await?;
@@ -221,8 +234,14 @@ impl VersionApi<'_> {
             self.check_admin("bypassing governance retention")?;
         }
         let change = || async {
+            // Before the entry, so that the change fails if the history is rebuilt after either read.
+            let pinned = match operation.named {
+                Condition::Always => None,
+                _ => self.reader()?.key(name, self.context.deadline).await?,
+            };
             let entry = object_entry(self.head(name, id).await?)?;
             reach.check_entry(name, &entry)?;
+            operation.check_named(Some(&entry))?;
             let mut edit = edit.clone();
             if edit.legal_hold == Some(false) && entry.lock().legal_hold == Some(true) {
                 self.check_admin("releasing a legal hold")?;
@@ -231,8 +250,10 @@ impl VersionApi<'_> {
                 edit.legal_hold = None;
             }
             let is_replaceable = entry.is_current && (id.is_none() || entry.id() == VersionId::Null);
-            let condition =
-                if is_replaceable { Condition::IfVersion(entry.version) } else { Condition::Always };
+            let condition = match is_replaceable {
+                true => Condition::IfVersion(entry.version),
+                false => pinned.as_ref().map_or(Condition::Always, still_current),
+            };
             let changed = self.change(operation, condition, Change::Edit(entry.id(), edit.clone())).await?;
             Ok(changed.map(|changed| edited(entry, &edit, changed.version)))
         };
@@ -254,7 +275,7 @@ impl VersionApi<'_> {
         condition: Condition,
         head: Head,
     ) -> Result<Record, Error> {
-        let (Operation { name, op, retry }, object) = (operation.clone(), &entry.object);
+        let (Operation { name, op, retry, .. }, object) = (operation.clone(), &entry.object);
         let intent =
             Intent { name: &name, condition, size: object.size, content_type: Some(&head.content_type) };
         let permit = self.api.permits.check_write(self.context, intent, Some(Step::Body.into())).await?;
@@ -315,7 +336,7 @@ impl VersionApi<'_> {
         condition: Condition,
         change: Change,
     ) -> Result<Option<Changed>, Error> {
-        let Operation { name, op, retry } = operation;
+        let Operation { name, op, retry, .. } = operation;
         let policy = &self.api.permits.write_policy(self.context, name).await?;
         match self
             .api
@@ -386,6 +407,11 @@ async fn until_current<T, F: Future<Output = Result<Option<T>, Error>>>(
         }
     }
     Err(Error::new(Code::Overloaded, "other writers keep changing this key: retry later"))
+}
+
+/// Holds while the key has the current object that was read, or still none.
+fn still_current(key: &Key) -> Condition {
+    if key.current.is_marker() { Condition::IfAbsent } else { Condition::IfVersion(key.current.version) }
 }
 
 fn edited(mut entry: Entry, edit: &Edit, version: Version) -> Entry {

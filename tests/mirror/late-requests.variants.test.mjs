@@ -1,0 +1,56 @@
+// A failback gives a version's id to another write. A request that was sent for the earlier one must not reach the later.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+
+import { Scope } from "../harness/scope.mjs";
+import { within } from "../harness/wait.mjs";
+import { altered, history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+import { EDIT, PURGE, stallingAt } from "./stalling.mjs";
+
+const KEY = "kept/key";
+const NAME = { Bucket: "kept", Key: "key" };
+
+async function start(t) {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  await setBucket(a, "kept", "versioning = true");
+  await a.put(KEY, "first");
+  await mirror.pass();
+  return { a, b, mirror };
+}
+
+/** Ends a pass whose request is held up. */
+async function killAtStall(link, pass) {
+  await within(300_000, "the request is held up", link.stalled);
+  pass.kill("SIGKILL");
+  await pass.exited;
+}
+
+describe("a late request of a mirror", { concurrency: 2 }, () => {
+  test("purges no later version with the same id", async (t) => {
+    const { a, b, mirror } = await start(t);
+    await mirror.exits(0, "--promote");
+    await a.put(KEY, "never crossed");
+    const link = await stallingAt(a, PURGE);
+    await killAtStall(link, new Mirror(a.scope, b, altered(link.side, { token_file: "a/admin.key" })).spawn("--overwrite"));
+    await b.put(KEY, "after the failover");
+    await reversed(a, b).exits(0, "--overwrite");
+
+    await link.deliver();
+    assert.deepEqual(await history(a, "kept"), await history(b, "kept"));
+  });
+
+  test("does not undo a later edit", async (t) => {
+    const { a, b, mirror } = await start(t);
+    const tags = (Value) => [{ Key: "state", Value }];
+    await a.s3.putObjectTagging({ ...NAME, Tagging: { TagSet: tags("earlier") } });
+    const link = await stallingAt(b, EDIT);
+    await killAtStall(link, new Mirror(a.scope, a, link.side).spawn());
+    await a.s3.putObjectTagging({ ...NAME, Tagging: { TagSet: tags("later") } });
+    await mirror.exits(0);
+
+    await link.deliver();
+    assert.deepEqual((await b.s3.getObjectTagging(NAME)).TagSet, tags("later"));
+  });
+});
