@@ -8,7 +8,7 @@ import { Issuer } from "../harness/issuer.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, USER_RULES } from "../harness/server.mjs";
 import { issuerReads } from "./accounts.mjs";
-import { altered, anonymousStatus, createSite, keysOf, Mirror, reversed, setBucket, snapshot, startSites } from "./sites.mjs";
+import { altered, anonymousStatus, createSite, keysOf, Mirror, reversed, s3Side, setBucket, snapshot, startSites } from "./sites.mjs";
 
 const FILE = "docs/users/ann/file";
 const PUBLIC = "public_read = true";
@@ -230,3 +230,12 @@ for (const [feature, settings] of Object.entries({ versioning: "versioning = tru
     assert.match(await mirror.exits(0), /bucket again.*cannot be turned off/);
   });
 }
+
+test("an unencrypted Holdfast is a source through S3", async (t) => {
+  const scope = Scope.of(t);
+  const [a, b] = await startSites(scope);
+  await a.put(FILE, "x");
+  const { id, token } = await a.json("key", "create", "reader", "--role=admin");
+  await new Mirror(scope, s3Side(scope, a.url, id, token), b).exits(0);
+  assert.equal((await b.object("GET", FILE)).status, 200);
+});

@@ -64,9 +64,8 @@ impl Refusal {
             _ if self.is_proxy_404() => false,
             (_, "NoSuchBucket" | "NoSuchKey" | "NoSuchVersion") => false,
             (404 | 405 | 501, _) => true,
-            (400, code) => {
-                ["NotImplemented", "InvalidArgument", "NoSuchObjectLockConfiguration"].contains(&code)
-            }
+            (400, "NotImplemented" | "InvalidArgument") => true,
+            (400, "NoSuchObjectLockConfiguration" | "ServerSideEncryptionConfigurationNotFoundError") => true,
             _ => false,
         }
     }
