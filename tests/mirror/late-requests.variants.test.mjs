@@ -1,11 +1,11 @@
-// A failback gives a version's id to another write. A request that was sent for the earlier one must not reach the later.
+// A request of a killed mirror can arrive after the next pass has found both sites equal. It must not change the target then.
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
 import { within } from "../harness/wait.mjs";
-import { altered, history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+import { altered, anonymousStatus, history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 import { EDIT, PURGE, stallingAt } from "./stalling.mjs";
 
 const KEY = "kept/key";
@@ -14,7 +14,7 @@ const NAME = { Bucket: "kept", Key: "key" };
 async function start(t) {
   const [a, b] = await startSites(Scope.of(t));
   const mirror = new Mirror(a.scope, a, b);
-  await setBucket(a, "kept", "versioning = true");
+  await setBucket(a, "kept", "versioning = true\nobject_acls = true");
   await a.put(KEY, "first");
   await mirror.pass();
   return { a, b, mirror };
@@ -52,5 +52,32 @@ describe("a late request of a mirror", { concurrency: 2 }, () => {
 
     await link.deliver();
     assert.deepEqual((await b.s3.getObjectTagging(NAME)).TagSet, tags("later"));
+  });
+
+  test("does not publish an object that is private again", async (t) => {
+    const { a, b, mirror } = await start(t);
+    await a.s3.putObjectAcl({ ...NAME, ACL: "public-read" });
+    const link = await stallingAt(b, EDIT);
+    await killAtStall(link, new Mirror(a.scope, a, link.side).spawn());
+    await a.s3.putObjectAcl({ ...NAME, ACL: "private" });
+    await mirror.exits(0);
+
+    await link.deliver();
+    await mirror.exits(0, "--promote");
+    assert.equal(await anonymousStatus(b, KEY), 401);
+  });
+
+  test("does not bring back an object that was deleted", async (t) => {
+    const { a, b, mirror } = await start(t);
+    await a.put("plain/stays", "x");
+    await mirror.pass();
+    await a.put("plain/key", "a body that arrives late");
+    const link = await stallingAt(b, /a body that arrives late/);
+    await killAtStall(link, new Mirror(a.scope, a, link.side).spawn());
+    await a.object("DELETE", "plain/key");
+    await mirror.exits(0);
+
+    await link.deliver();
+    assert.equal((await b.object("GET", "plain/key")).status, 404);
   });
 });

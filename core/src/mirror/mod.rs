@@ -5,6 +5,7 @@ mod deletes;
 mod evidence;
 mod losses;
 pub mod merge;
+mod op_floor;
 mod pending;
 mod plan;
 
@@ -12,5 +13,6 @@ pub use crossed::Crossed;
 pub use deletes::DeleteBudget;
 pub use evidence::{Doomed, Evidence, Revision, Synced, Trace};
 pub use losses::{Circumstances, Hold, Loss, Losses};
+pub use op_floor::OpFloor;
 pub use pending::Pending;
 pub use plan::{Likeness, Removals, Step, plan, rebuild_start, take_hiding};

@@ -183,6 +183,9 @@ impl Bucket {
     /// One comparison, with the verdict on the losses that it has left. The next one makes them, if all of them are allowed.
     async fn round(&self, mode: Mode) -> Result<Tally> {
         let Syncer { run, pair, counts, progress, guard, migration, .. } = &self.syncer;
+        if !run.options.dry_run {
+            run.target.fence_late_writes().await.map_err(Error::at_target)?;
+        }
         let sample = progress.sample().await?;
         let first_page = guard.on_comparing().await?;
         let settings = migration.begin().await?;

@@ -9,7 +9,6 @@ use holdfast::{
 };
 use holdfast_core::attribute::Attribute;
 use holdfast_core::condition::Condition;
-use holdfast_core::history::HISTORY_ENTRIES_MAX;
 use holdfast_core::ids::SYSTEM_BUCKET;
 use holdfast_core::mirror::{Revision, Trace};
 use holdfast_core::record::BODY_BYTES_MAX;
@@ -21,6 +20,7 @@ use node_settings::bucket_config::parse_bucket_config;
 
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
+use crate::late_writes::LateWrites;
 use crate::ledger::Held;
 use crate::readable::{Suspects, is_readable};
 use crate::sharing::ROW;
@@ -33,12 +33,14 @@ pub struct Cluster {
     /// For the mirror's own records.
     notes: Client,
     has_rows: bool,
+    late_writes: LateWrites,
 }
 
 impl Cluster {
     /// With `has_rows`, grants and links belong to their bucket. They name it, so it must keep its name.
     pub fn new(client: Client, has_rows: bool) -> Self {
-        Self { calls: MirrorCalls::new(&client), notes: client.clone(), client, has_rows }
+        let late_writes = LateWrites::default();
+        Self { calls: MirrorCalls::new(&client), notes: client.clone(), client, has_rows, late_writes }
     }
 
     /// Reads and writes the mirror's records through another client, where a heartbeat does not queue behind an upload.
@@ -246,13 +248,12 @@ impl Store for Cluster {
         Ok(rooms.min().unwrap_or(u64::MAX))
     }
 
-    /// A key's history evicts its smallest op ids, and then refuses all up to those.
-    async fn fence(&self, name: Name<'_>) -> Result<()> {
-        let (bucket, key) = self.stored(name);
-        for _ in 0..=HISTORY_ENTRIES_MAX {
-            self.client.outcome(bucket, key, self.client.fresh_op_id()).await?;
-        }
-        Ok(())
+    fn expect_late_writes(&self) {
+        self.late_writes.expect();
+    }
+
+    async fn fence_late_writes(&self) -> Result<()> {
+        self.late_writes.fence(self, &self.client).await
     }
 
     async fn suspects(&self) -> Result<Suspects> {
@@ -264,7 +265,7 @@ impl Store for Cluster {
     }
 
     async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {
-        write_version(&self.client, self.stored(name), item, body, place).await
+        self.late_writes.track(write_version(&self.client, self.stored(name), item, body, place)).await
     }
 
     async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item) -> Result<()> {
@@ -284,7 +285,7 @@ impl Store for Cluster {
             let condition = condition_to_wire(condition);
             self.calls.set_lock(v1::VersionRequest { condition, ..request.clone() })
         };
-        self.change_copy(name, copy, edit).await
+        self.late_writes.track(self.change_copy(name, copy, edit)).await
     }
 
     /// The source has removed it, which took an administrator there if it was locked. Compliance retention still holds.
@@ -299,7 +300,7 @@ impl Store for Cluster {
             options.condition = condition;
             self.client.purge(bucket, key, Purge::Version(&copy.handle), options)
         };
-        self.change_copy(name, copy, purge).await
+        self.late_writes.track(self.change_copy(name, copy, purge)).await
     }
 }
 

@@ -13,6 +13,7 @@ mod error;
 mod guard;
 mod item;
 mod key;
+mod late_writes;
 mod ledger;
 mod mark;
 mod migration;

@@ -117,7 +117,7 @@ impl Syncer {
         if !is_abandoned(&ledger.read().await?) {
             return Ok(());
         }
-        fence_interrupted(&self.run, (&self.pair.to, &key)).await?;
+        fence_interrupted(&self.run).await?;
         if complete(key).await? {
             let forget = |record: &mut Rebuilding| {
                 if is_abandoned(record) {
@@ -194,7 +194,7 @@ impl Rebuild {
         let (bucket, key) = (self.bucket.clone(), self.key.clone());
         let ledger = Ledger { store: &*run.target, bucket: &bucket };
         if ledger.read::<Rebuilding>().await?.key.as_ref() == Some(&key) {
-            fence_interrupted(&run, (&bucket, &key)).await?;
+            fence_interrupted(&run).await?;
         }
         record_begun(&run, (&bucket, &key)).await?;
         let written = tokio::select! {
@@ -269,10 +269,10 @@ async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
     }
 }
 
-/// A request of an interrupted rebuild may still be on its way. A purge whose condition still holds would remove a version that
-/// this pass has found in place.
-async fn fence_interrupted(run: &Run, name: Name<'_>) -> Result<()> {
-    run.target.fence(name).await.map_err(Error::at_target)
+/// The rebuild may have been another mirror's, which has ended after this one began.
+async fn fence_interrupted(run: &Run) -> Result<()> {
+    run.target.expect_late_writes();
+    run.target.fence_late_writes().await.map_err(Error::at_target)
 }
 
 async fn send_heartbeats(ledger: Ledger<'_>, key: &str) -> Infallible {

@@ -120,8 +120,10 @@ pub trait Store: Send + Sync {
     async fn room_bytes(&self) -> Result<u64> {
         Ok(u64::MAX)
     }
-    /// Makes sure that no earlier request for this key takes effect any more. An S3 store cannot.
-    async fn fence(&self, _name: Name<'_>) -> Result<()> {
+    /// Tells it that a write of another mirror may still be on its way.
+    fn expect_late_writes(&self) {}
+    /// Makes sure that no write of a predecessor, and no own one without an answer, takes effect any more. An S3 store cannot.
+    async fn fence_late_writes(&self) -> Result<()> {
         Ok(())
     }
     /// The objects that it may be unable to read. An S3 store does not tell.

@@ -7,6 +7,7 @@ mod copier;
 mod images;
 mod initial_buckets;
 mod local_copy;
+mod mirror_floor;
 mod multipart;
 mod name_search;
 mod object_api;
