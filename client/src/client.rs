@@ -7,6 +7,7 @@ use std::time::Duration;
 use holdfast_core::client::{OpClock, Policy, Router, Slot, Ticket, Topology, check_url};
 use holdfast_core::headers::{AS_MIRROR, WITH_ATTRIBUTES_HEADER};
 use holdfast_core::ids::{BucketName, OpId};
+use holdfast_core::mirror::Epoch;
 use holdfast_proto::v1;
 use holdfast_proto::v1::chunks_client::ChunksClient;
 use holdfast_proto::v1::cluster_client::ClusterClient;
@@ -115,6 +116,8 @@ struct Shared {
 pub(crate) struct State {
     pub(crate) router: Router,
     pub(crate) op_clock: OpClock,
+    /// The highest that a mirror knows, once it has drawn one.
+    pub(crate) mirror_epoch: Option<Epoch>,
     /// Wakes the calls that wait for their turn.
     pub(crate) queued: BTreeMap<Ticket, oneshot::Sender<()>>,
     trust: Trust,
@@ -161,6 +164,7 @@ impl Client {
             state: Mutex::new(State {
                 router,
                 op_clock: OpClock::new(),
+                mirror_epoch: None,
                 queued: BTreeMap::new(),
                 trust: Trust::system(),
                 nodes: Vec::new(),
@@ -330,6 +334,10 @@ impl Client {
         let node = self.shared_node(slot)?;
         if self.is_mirror {
             return Ok(node.with_header(WITH_ATTRIBUTES_HEADER, HeaderValue::from_static(AS_MIRROR)));
+        }
+        if let Some(epoch) = self.state().mirror_epoch {
+            let value = HeaderValue::try_from(epoch.to_header()).expect("it is plain text");
+            return Ok(node.with_header(WITH_ATTRIBUTES_HEADER, value));
         }
         let Some((through, own)) = self
             .through

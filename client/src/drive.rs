@@ -9,6 +9,7 @@ use holdfast_core::client::{
 use holdfast_core::error::Code;
 use holdfast_core::feature_level::FeatureLevel;
 use holdfast_core::ids::{OpId, Partition};
+use holdfast_core::mirror::Epoch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -286,7 +287,11 @@ impl Run {
     fn on_answer(&mut self, client: &Client, attempt: u32, answer: &Answer) {
         if let Answer::Refused(Code::StaleOpId(floor)) = answer {
             // Also where no fresh one is taken for this operation: the next would be as old.
-            client.state().op_clock.on_refused(*floor);
+            let mut state = client.state();
+            state.op_clock.on_refused(*floor);
+            if let Some((known, told)) = state.mirror_epoch.zip(Epoch::from_floor(*floor)) {
+                state.mirror_epoch = Some(known.max(told));
+            }
         }
         let now_ms = client.ms(Instant::now());
         let mut state = client.state();

@@ -2,6 +2,7 @@
 
 use futures_util::stream::BoxStream;
 use holdfast_core::headers::AS_MIRROR;
+use holdfast_core::mirror::Epoch;
 use holdfast_proto::v1;
 use holdfast_proto::v1::access_client::AccessClient;
 use holdfast_proto::v1::versions_client::VersionsClient;
@@ -25,6 +26,12 @@ impl MirrorCalls {
     /// A clone of `client` that reaches the mirrors' hidden records. `client` itself stays as it is.
     pub fn for_records(client: &Client) -> Client {
         client.as_mirror()
+    }
+
+    /// From now on the client's requests carry this epoch, or a higher one that they know of.
+    pub fn raise_epoch(&self, epoch: Epoch) {
+        let known = &mut self.0.state().mirror_epoch;
+        *known = (*known).max(Some(epoch));
     }
 
     pub async fn export_settings(&self, known_version: String) -> Result<v1::ExportedSettings, Error> {

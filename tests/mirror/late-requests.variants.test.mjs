@@ -80,4 +80,29 @@ describe("a late request of a mirror", { concurrency: 2 }, () => {
     await link.deliver();
     assert.equal((await b.object("GET", "plain/key")).status, 404);
   });
+
+  test("is not refused because another bucket was compared", async (t) => {
+    const { a, b, mirror } = await start(t);
+    await a.put("other/key", "x");
+    await a.put(KEY, "a body that arrives late");
+    const link = await stallingAt(b, /a body that arrives late/);
+    await killAtStall(link, new Mirror(a.scope, a, link.side, "--bucket=kept").spawn());
+    await mirror.exits(0, "--bucket=other");
+
+    await link.deliver();
+    assert.deepEqual(await history(b, "kept"), await history(a, "kept"));
+  });
+});
+
+test("a follower repeats a write that is refused because of a later pass", async (t) => {
+  const { a, b, mirror } = await start(t);
+  const follower = await mirror.follow();
+  const cross = async (name) => {
+    await a.put(name, "x");
+    await follower.until(`${name} is copied`, async () => (await b.object("GET", name)).status === 200);
+  };
+  await cross("kept/before");
+  await mirror.exits(0);
+  await cross("kept/after");
+  assert.doesNotMatch(follower.stderr, /kept\/after/);
 });

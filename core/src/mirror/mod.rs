@@ -2,17 +2,17 @@
 
 mod crossed;
 mod deletes;
+mod epoch;
 mod evidence;
 mod losses;
 pub mod merge;
-mod op_floor;
 mod pending;
 mod plan;
 
 pub use crossed::Crossed;
 pub use deletes::DeleteBudget;
+pub use epoch::Epoch;
 pub use evidence::{Doomed, Evidence, Revision, Synced, Trace};
 pub use losses::{Circumstances, Hold, Loss, Losses};
-pub use op_floor::OpFloor;
 pub use pending::Pending;
 pub use plan::{Likeness, Removals, Step, plan, rebuild_start, take_hiding};

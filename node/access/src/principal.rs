@@ -8,8 +8,10 @@ use std::time::Duration;
 use holdfast_core::access::{Authority, Caller, Claims, Delegation, StaffRole};
 use holdfast_core::admission::Account;
 use holdfast_core::attribute::{Attribute, take_attributes};
+use holdfast_core::headers::AS_MIRROR;
 use holdfast_core::ids::{ObjectName, UploadId};
 use holdfast_core::image::ImageOptions;
+use holdfast_core::mirror::Epoch;
 use holdfast_core::record::Object;
 use node_settings::jwt::claims_bytes;
 
@@ -36,6 +38,7 @@ pub struct Principal {
     /// See `ObjectApi::allow_attributes`.
     pub(crate) has_attributes: bool,
     is_mirror: bool,
+    mirror_epoch: Option<Epoch>,
     /// What its reads are for. Only `Picture` sets any, and it never hands out the source.
     pub(crate) image: ImageOptions,
     /// A website has chosen the keys that it reads.
@@ -234,9 +237,15 @@ impl Principal {
         self.has_attributes
     }
 
-    /// It counts only for a caller who was allowed attributes.
-    pub fn declare_mirror(&mut self, is_mirror: bool) {
-        self.is_mirror = is_mirror && self.has_attributes;
+    /// Takes the value of the attributes header. It counts only for a caller who was allowed attributes.
+    pub fn declare_mirror(&mut self, header: &str) {
+        self.mirror_epoch = Epoch::from_header(header).filter(|_| self.has_attributes);
+        self.is_mirror = self.mirror_epoch.is_some() || header == AS_MIRROR && self.has_attributes;
+    }
+
+    /// A promotion, and a mirror before version 0.4.0, send none.
+    pub fn mirror_epoch(&self) -> Option<Epoch> {
+        self.mirror_epoch
     }
 
     /// A mirror reaches the rows of grants and links, and writes only to standby buckets.

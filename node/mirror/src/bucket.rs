@@ -184,7 +184,7 @@ impl Bucket {
     async fn round(&self, mode: Mode) -> Result<Tally> {
         let Syncer { run, pair, counts, progress, guard, migration, .. } = &self.syncer;
         if !run.options.dry_run {
-            run.target.fence_late_writes().await.map_err(Error::at_target)?;
+            run.target.fence_late_writes(&pair.to).await.map_err(Error::at_target)?;
         }
         let sample = progress.sample().await?;
         let first_page = guard.on_comparing().await?;

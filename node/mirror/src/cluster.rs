@@ -252,8 +252,8 @@ impl Store for Cluster {
         self.late_writes.expect();
     }
 
-    async fn fence_late_writes(&self) -> Result<()> {
-        self.late_writes.fence(self, &self.client).await
+    async fn fence_late_writes(&self, bucket: &str) -> Result<()> {
+        self.late_writes.fence(self, &self.calls, bucket).await
     }
 
     async fn suspects(&self) -> Result<Suspects> {

@@ -117,7 +117,7 @@ impl Syncer {
         if !is_abandoned(&ledger.read().await?) {
             return Ok(());
         }
-        fence_interrupted(&self.run).await?;
+        fence_interrupted(&self.run, &self.pair.to).await?;
         if complete(key).await? {
             let forget = |record: &mut Rebuilding| {
                 if is_abandoned(record) {
@@ -194,7 +194,7 @@ impl Rebuild {
         let (bucket, key) = (self.bucket.clone(), self.key.clone());
         let ledger = Ledger { store: &*run.target, bucket: &bucket };
         if ledger.read::<Rebuilding>().await?.key.as_ref() == Some(&key) {
-            fence_interrupted(&run).await?;
+            fence_interrupted(&run, &bucket).await?;
         }
         record_begun(&run, (&bucket, &key)).await?;
         let written = tokio::select! {
@@ -270,9 +270,9 @@ async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
 }
 
 /// The rebuild may have been another mirror's, which has ended after this one began.
-async fn fence_interrupted(run: &Run) -> Result<()> {
+async fn fence_interrupted(run: &Run, bucket: &str) -> Result<()> {
     run.target.expect_late_writes();
-    run.target.fence_late_writes().await.map_err(Error::at_target)
+    run.target.fence_late_writes(bucket).await.map_err(Error::at_target)
 }
 
 async fn send_heartbeats(ledger: Ledger<'_>, key: &str) -> Infallible {

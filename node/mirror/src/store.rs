@@ -122,8 +122,8 @@ pub trait Store: Send + Sync {
     }
     /// Tells it that a write of another mirror may still be on its way.
     fn expect_late_writes(&self) {}
-    /// Makes sure that no write of a predecessor, and no own one without an answer, takes effect any more. An S3 store cannot.
-    async fn fence_late_writes(&self) -> Result<()> {
+    /// Makes sure that no write of a predecessor, and no own one without an answer, changes this bucket any more. An S3 store cannot.
+    async fn fence_late_writes(&self, _bucket: &str) -> Result<()> {
         Ok(())
     }
     /// The objects that it may be unable to read. An S3 store does not tell.

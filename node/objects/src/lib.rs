@@ -7,7 +7,7 @@ mod copier;
 mod images;
 mod initial_buckets;
 mod local_copy;
-mod mirror_floor;
+mod mirror_epochs;
 mod multipart;
 mod name_search;
 mod object_api;

@@ -43,7 +43,7 @@ use node_settings::store::SettingsStore;
 use crate::buckets::Buckets;
 use crate::copier::{Copier, CopyObject};
 use crate::images::Images;
-use crate::mirror_floor::MirrorFloor;
+use crate::mirror_epochs::MirrorEpochs;
 use crate::multipart::Multipart;
 use crate::open_uploads::OpenUploads;
 use crate::permits::Permits;
@@ -77,7 +77,7 @@ pub struct ObjectApi {
     hooks: Option<Arc<Hooks>>,
     open_uploads: Arc<OpenUploads>,
     current_uploads: CurrentUploads,
-    mirror_floor: MirrorFloor,
+    mirror_epochs: MirrorEpochs,
 }
 
 impl ObjectApi {
@@ -126,7 +126,7 @@ impl ObjectApi {
             budgets,
             open_uploads,
             current_uploads: CurrentUploads::new(),
-            mirror_floor: MirrorFloor::default(),
+            mirror_epochs: MirrorEpochs::default(),
             settings,
             permits,
             authorizer,
@@ -559,8 +559,8 @@ impl ObjectApi {
         name: &ObjectName,
         op: Option<OpId>,
     ) -> Result<(), Error> {
-        if let Some(op) = op.filter(|_| context.principal.is_mirror()) {
-            Box::pin(self.mirror_floor.check(&self.backend, name, op, context.deadline)).await?;
+        if let Some(epoch) = context.principal.mirror_epoch() {
+            Box::pin(self.mirror_epochs.check(&self.backend, name, epoch, context.deadline)).await?;
         }
         let is_user = self.authorizer.account(&context.principal).is_some();
         self.backend.check_op_id(name, op, is_user, context.deadline).await

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures_util::future::try_join;
 use holdfast_core::error::{Code, Error};
-use holdfast_core::headers::{AS_MIRROR, WITH_ATTRIBUTES_HEADER};
+use holdfast_core::headers::WITH_ATTRIBUTES_HEADER;
 use http::header::{ALLOW, CONTENT_LENGTH};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Body as _;
@@ -149,7 +149,7 @@ impl Dispatcher {
         let mut admitted = limit.map_or(Ok(()), |limit| limit.admit(request.extensions(), &principal));
         if !is_public && let Some(value) = request.headers().get(WITH_ATTRIBUTES_HEADER) {
             admitted = admitted.and_then(|()| self.api.allow_attributes(&mut principal));
-            principal.declare_mirror(value == AS_MIRROR);
+            principal.declare_mirror(value.to_str().unwrap_or_default());
         }
         request.extensions_mut().insert(principal);
         if admitted.is_ok() && bytes > 0 {
