@@ -106,3 +106,25 @@ test("a follower repeats a write that is refused because of a later pass", async
   await cross("kept/after");
   assert.doesNotMatch(follower.stderr, /kept\/after/);
 });
+
+test("a follower corrects the late edit of a pass that was killed beside it", async (t) => {
+  const { a, b, mirror } = await start(t);
+  const { Versions } = await a.s3.listObjectVersions({ Bucket: "kept" });
+  const old = { ...NAME, VersionId: Versions[0].VersionId };
+  const setTag = (Value) => a.s3.putObjectTagging({ ...old, Tagging: { TagSet: [{ Key: "state", Value }] } });
+  const hasTag = (value) => async () => (await b.s3.getObjectTagging(old)).TagSet[0]?.Value === value;
+  const follower = await mirror.follow();
+  await a.put(KEY, "second");
+  await setTag("first");
+  await follower.until("the first tag crosses", hasTag("first"));
+
+  follower.kill("SIGSTOP");
+  await setTag("earlier");
+  const link = await stallingAt(b, EDIT);
+  await killAtStall(link, new Mirror(a.scope, a, link.side).spawn());
+  await setTag("later");
+  follower.kill("SIGCONT");
+  await follower.until("the later tag crosses", hasTag("later"));
+  await link.deliver();
+  await follower.until("the target has the later tag", hasTag("later"));
+});

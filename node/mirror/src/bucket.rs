@@ -325,7 +325,12 @@ impl Bucket {
                     }
                     self.tolerate(saved)?;
                 }
-                self.tolerate(progress.check_standing().await)?;
+                let has_company = progress.has_company().await;
+                // A write of the other mirror may still be on its way, and only a comparison fences it.
+                if matches!(has_company, Ok(true)) && run.target.is_cluster() {
+                    self.pending.lock().on_missed(run.now_ms());
+                }
+                self.tolerate(has_company.map(drop))?;
             }
         };
         tokio::select! {

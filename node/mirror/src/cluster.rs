@@ -248,10 +248,6 @@ impl Store for Cluster {
         Ok(rooms.min().unwrap_or(u64::MAX))
     }
 
-    fn expect_late_writes(&self) {
-        self.late_writes.expect();
-    }
-
     async fn fence_late_writes(&self, bucket: &str) -> Result<()> {
         self.late_writes.fence(self, &self.calls, bucket).await
     }
@@ -265,7 +261,7 @@ impl Store for Cluster {
     }
 
     async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {
-        self.late_writes.track(write_version(&self.client, self.stored(name), item, body, place)).await
+        write_version(&self.client, self.stored(name), item, body, place).await
     }
 
     async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item) -> Result<()> {
@@ -285,7 +281,7 @@ impl Store for Cluster {
             let condition = condition_to_wire(condition);
             self.calls.set_lock(v1::VersionRequest { condition, ..request.clone() })
         };
-        self.late_writes.track(self.change_copy(name, copy, edit)).await
+        self.change_copy(name, copy, edit).await
     }
 
     /// The source has removed it, which took an administrator there if it was locked. Compliance retention still holds.
@@ -300,7 +296,7 @@ impl Store for Cluster {
             options.condition = condition;
             self.client.purge(bucket, key, Purge::Version(&copy.handle), options)
         };
-        self.late_writes.track(self.change_copy(name, copy, purge)).await
+        self.change_copy(name, copy, purge).await
     }
 }
 

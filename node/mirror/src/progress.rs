@@ -45,6 +45,8 @@ struct State {
     seen: Crossed,
     /// The writes that have crossed since the last save.
     recent: VecDeque<u64>,
+    /// Another mirror has stored the standing, as it does before each change, since the last [`Progress::has_company`].
+    has_company: bool,
     /// The target or the horizon has changed since the last [`Progress::save`].
     is_mark_due: bool,
     /// The bucket's settings that have crossed, and how often they have changed in this run.
@@ -270,7 +272,9 @@ impl Progress {
             standing.saves += u64::from(standing.saves >= saves);
         };
         let stored = self.ledger().update(change).await?;
-        self.state.lock().saves = saves.max(stored.saves);
+        let mut state = self.state.lock();
+        state.saves = saves.max(stored.saves);
+        state.has_company |= stored.saves > saves + 1;
         Ok(())
     }
 
@@ -291,7 +295,7 @@ impl Progress {
     }
 
     /// Errors if the target has lost what this run has stored, or another mirror of the bucket has found a reason to stop.
-    pub(crate) async fn check_standing(&self) -> Result<()> {
+    async fn check_standing(&self) -> Result<Standing> {
         self.check_fence().await?;
         let saves = self.state.lock().saves;
         let mark = self.state.lock().mark;
@@ -303,7 +307,17 @@ impl Progress {
             )));
         }
         self.know(stored.mark);
-        stored.stopped.map_or(Ok(()), |cause| Err(Error::diverged(cause)))
+        stored.stopped.clone().map_or(Ok(stored), |cause| Err(Error::diverged(cause)))
+    }
+
+    /// Checks the standing, and answers whether another mirror may have changed the bucket since the last call.
+    pub(crate) async fn has_company(&self) -> Result<bool> {
+        let _alone = self.saving.lock().await;
+        let stored = self.check_standing().await?;
+        let mut state = self.state.lock();
+        let has_company = std::mem::take(&mut state.has_company) || stored.saves > state.saves;
+        state.saves = state.saves.max(stored.saves);
+        Ok(has_company)
     }
 
     /// Keeps every later run from continuing, also once the evidence has expired.

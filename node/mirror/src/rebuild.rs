@@ -269,9 +269,8 @@ async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
     }
 }
 
-/// The rebuild may have been another mirror's, which has ended after this one began.
+/// The rebuild may have been another mirror's, which has ended after this comparison began.
 async fn fence_interrupted(run: &Run, bucket: &str) -> Result<()> {
-    run.target.expect_late_writes();
     run.target.fence_late_writes(bucket).await.map_err(Error::at_target)
 }
 

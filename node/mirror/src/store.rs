@@ -120,9 +120,7 @@ pub trait Store: Send + Sync {
     async fn room_bytes(&self) -> Result<u64> {
         Ok(u64::MAX)
     }
-    /// Tells it that a write of another mirror may still be on its way.
-    fn expect_late_writes(&self) {}
-    /// Makes sure that no write of a predecessor, and no own one without an answer, changes this bucket any more. An S3 store cannot.
+    /// Makes sure that no write that a mirror has sent so far changes this bucket any more. An S3 store cannot.
     async fn fence_late_writes(&self, _bucket: &str) -> Result<()> {
         Ok(())
     }
