@@ -8,6 +8,7 @@ import { Admin } from "../../client-wasm/js/dist/admin.js";
 import { createSecrets } from "../harness/cluster.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, forEachNumber, MIB, Server, startServers } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { Receiver } from "../hooks/harness/receiver.mjs";
 
 describe("settings", { concurrency: true }, () => {
@@ -54,7 +55,8 @@ describe("settings", { concurrency: true }, () => {
     const creations = await Promise.all(Array.from({ length: 24 }, (_, at) => server.cli.attempt("bucket", "create", `new-${at % 20}`, config)));
     assert.deepEqual(creations.map(({ status }) => status).filter(Boolean), [4, 4, 4, 4]);
     assert.equal((await server.json("bucket", "list")).length, 1020);
-    const after = await server.metric("settings_bytes");
-    assert(after >= before + 20_000 && after < MIB, `from ${before} to ${after} bytes`);
+    // The metric is of the node's cached settings, which follow a change within a second.
+    await until("the metric counts the new settings", async () => (await server.metric("settings_bytes")) >= before + 20_000);
+    assert((await server.metric("settings_bytes")) < MIB);
   });
 });
