@@ -7,7 +7,6 @@ use std::time::Duration;
 use holdfast_core::client::{OpClock, Policy, Router, Slot, Ticket, Topology, check_url};
 use holdfast_core::headers::{AS_MIRROR, WITH_ATTRIBUTES_HEADER};
 use holdfast_core::ids::{BucketName, OpId};
-use holdfast_core::mirror::Epoch;
 use holdfast_proto::v1;
 use holdfast_proto::v1::chunks_client::ChunksClient;
 use holdfast_proto::v1::cluster_client::ClusterClient;
@@ -23,6 +22,7 @@ use crate::coalesce::Backlog;
 use crate::connect::{self, Connect, NodeChannel};
 use crate::error::Error;
 use crate::many::{GetItem, PutItem};
+use crate::mirror::WriteEpoch;
 use crate::progress::{Progress, watched};
 use crate::queue::Timeout;
 use crate::topology::spawn_refresh;
@@ -89,6 +89,8 @@ pub struct Client {
     through: Option<Arc<str>>,
     /// See [`Self::as_mirror`].
     is_mirror: bool,
+    /// See [`Self::with_write_epoch`].
+    pub(crate) write_epoch: Option<Arc<dyn WriteEpoch>>,
     /// A batch has one token, so a view through a grant has its own.
     backlogs: Arc<(Backlog<PutItem>, Backlog<GetItem>)>,
 }
@@ -116,8 +118,6 @@ struct Shared {
 pub(crate) struct State {
     pub(crate) router: Router,
     pub(crate) op_clock: OpClock,
-    /// The highest that a mirror knows, once it has drawn one.
-    pub(crate) mirror_epoch: Option<Epoch>,
     /// Wakes the calls that wait for their turn.
     pub(crate) queued: BTreeMap<Ticket, oneshot::Sender<()>>,
     trust: Trust,
@@ -164,7 +164,6 @@ impl Client {
             state: Mutex::new(State {
                 router,
                 op_clock: OpClock::new(),
-                mirror_epoch: None,
                 queued: BTreeMap::new(),
                 trust: Trust::system(),
                 nodes: Vec::new(),
@@ -190,6 +189,7 @@ impl Client {
             version_id: None,
             through: None,
             is_mirror: false,
+            write_epoch: None,
             backlogs: Arc::default(),
         })
     }
@@ -225,6 +225,11 @@ impl Client {
     /// A clone whose requests are a mirror's, while this client's stay as they are.
     pub(crate) fn as_mirror(&self) -> Self {
         Self { is_mirror: true, backlogs: Arc::default(), ..self.clone() }
+    }
+
+    /// A clone for one write of a mirror.
+    pub(crate) fn with_write_epoch(&self, epoch: Arc<dyn WriteEpoch>) -> Self {
+        Self { write_epoch: Some(epoch), backlogs: Arc::default(), ..self.clone() }
     }
 
     pub(crate) fn with_attributes(&self) -> &OnceLock<&'static str> {
@@ -335,8 +340,8 @@ impl Client {
         if self.is_mirror {
             return Ok(node.with_header(WITH_ATTRIBUTES_HEADER, HeaderValue::from_static(AS_MIRROR)));
         }
-        if let Some(epoch) = self.state().mirror_epoch {
-            let value = HeaderValue::try_from(epoch.to_header()).expect("it is plain text");
+        if let Some(write) = &self.write_epoch {
+            let value = HeaderValue::try_from(write.epoch().to_header()).expect("it is plain text");
             return Ok(node.with_header(WITH_ATTRIBUTES_HEADER, value));
         }
         let Some((through, own)) = self

@@ -287,10 +287,9 @@ impl Run {
     fn on_answer(&mut self, client: &Client, attempt: u32, answer: &Answer) {
         if let Answer::Refused(Code::StaleOpId(floor)) = answer {
             // Also where no fresh one is taken for this operation: the next would be as old.
-            let mut state = client.state();
-            state.op_clock.on_refused(*floor);
-            if let Some((known, told)) = state.mirror_epoch.zip(Epoch::from_floor(*floor)) {
-                state.mirror_epoch = Some(known.max(told));
+            client.state().op_clock.on_refused(*floor);
+            if let Some((write, minimum)) = client.write_epoch.as_ref().zip(Epoch::from_floor(*floor)) {
+                write.on_refused(minimum);
             }
         }
         let now_ms = client.ms(Instant::now());

@@ -130,7 +130,7 @@ pub use layout::{LayoutChange, LayoutPlan, NodeShare};
 pub use list::{DetailedPage, Entry, ListOptions, Lister, Page};
 pub use many::{GetItem, PutItem};
 #[doc(hidden)]
-pub use mirror::MirrorCalls;
+pub use mirror::{MirrorCalls, WriteEpoch};
 pub use object::{Details, ObjectInfo};
 pub use outcome::Outcome;
 pub use put::PutOptions;

@@ -1,5 +1,7 @@
 //! The calls that only `holdfast mirror` makes. They speak in wire types, and are not a stable interface.
 
+use std::sync::Arc;
+
 use futures_util::stream::BoxStream;
 use holdfast_core::headers::AS_MIRROR;
 use holdfast_core::mirror::Epoch;
@@ -11,6 +13,14 @@ use tonic::Streaming;
 use crate::access::CHANGE_WORK_MS;
 use crate::keyless::call;
 use crate::{Client, Error, ImportedSettings, VersionInfo, VersionOptions};
+
+/// Gives each attempt at a mirror's write its epoch.
+pub trait WriteEpoch: Send + Sync {
+    /// The epoch for an attempt that is sent now.
+    fn epoch(&self) -> Epoch;
+    /// A node has refused an attempt. The client repeats it until its timeout.
+    fn on_refused(&self, minimum: Epoch);
+}
 
 /// A client whose requests are a mirror's. Each method is the RPC of its name.
 pub struct MirrorCalls(Client);
@@ -28,10 +38,9 @@ impl MirrorCalls {
         client.as_mirror()
     }
 
-    /// From now on the client's requests carry this epoch, or a higher one that they know of.
-    pub fn raise_epoch(&self, epoch: Epoch) {
-        let known = &mut self.0.state().mirror_epoch;
-        *known = (*known).max(Some(epoch));
+    /// A clone of `client` whose requests carry this epoch.
+    pub fn with_epoch(client: &Client, epoch: Arc<dyn WriteEpoch>) -> Client {
+        client.with_write_epoch(epoch)
     }
 
     pub async fn export_settings(&self, known_version: String) -> Result<v1::ExportedSettings, Error> {

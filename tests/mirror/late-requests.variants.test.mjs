@@ -107,24 +107,79 @@ test("a follower repeats a write that is refused because of a later pass", async
   assert.doesNotMatch(follower.stderr, /kept\/after/);
 });
 
-test("a follower corrects the late edit of a pass that was killed beside it", async (t) => {
-  const { a, b, mirror } = await start(t);
-  const { Versions } = await a.s3.listObjectVersions({ Bucket: "kept" });
-  const old = { ...NAME, VersionId: Versions[0].VersionId };
-  const setTag = (Value) => a.s3.putObjectTagging({ ...old, Tagging: { TagSet: [{ Key: "state", Value }] } });
-  const hasTag = (value) => async () => (await b.s3.getObjectTagging(old)).TagSet[0]?.Value === value;
-  const follower = await mirror.follow();
-  await a.put(KEY, "second");
-  await setTag("first");
-  await follower.until("the first tag crosses", hasTag("first"));
+describe("the late edit of a pass that was killed beside a follower", { concurrency: 2 }, () => {
+  /** The source reverts a change before the follower sees it, so the follower finds the key equal. */
+  async function deliverReverted({ a, b, mirror }, change, revert) {
+    const follower = await mirror.follow();
+    const cross = async (name) => {
+      await a.put(name, "x");
+      await follower.until(`${name} is copied`, async () => (await b.object("GET", name)).status === 200);
+      await follower.until("the lag ends", async () => (await follower.metric("lag_seconds", "kept")) === 0);
+    };
+    await cross("kept/before");
 
-  follower.kill("SIGSTOP");
-  await setTag("earlier");
-  const link = await stallingAt(b, EDIT);
-  await killAtStall(link, new Mirror(a.scope, a, link.side).spawn());
-  await setTag("later");
-  follower.kill("SIGCONT");
-  await follower.until("the later tag crosses", hasTag("later"));
-  await link.deliver();
-  await follower.until("the target has the later tag", hasTag("later"));
+    follower.kill("SIGSTOP");
+    await change();
+    const link = await stallingAt(b, EDIT);
+    await killAtStall(link, new Mirror(a.scope, a, link.side).spawn());
+    await revert();
+    follower.kill("SIGCONT");
+    await cross("kept/after");
+    await follower.stop();
+    await link.deliver();
+  }
+
+  test("does not publish an object that is private again", async (t) => {
+    const sites = await start(t);
+    const setAcl = (ACL) => () => sites.a.s3.putObjectAcl({ ...NAME, ACL });
+    await deliverReverted(sites, setAcl("public-read"), setAcl("private"));
+    await sites.mirror.exits(0, "--promote");
+    assert.equal(await anonymousStatus(sites.b, KEY), 401);
+  });
+
+  test("does not change an older version", async (t) => {
+    const sites = await start(t);
+    const { a, b, mirror } = sites;
+    const { Versions } = await a.s3.listObjectVersions({ Bucket: "kept" });
+    const old = { ...NAME, VersionId: Versions[0].VersionId };
+    const tags = (Value) => [{ Key: "state", Value }];
+    const setTag = (value) => () => a.s3.putObjectTagging({ ...old, Tagging: { TagSet: tags(value) } });
+    await a.put(KEY, "second");
+    await setTag("first")();
+    await mirror.pass();
+    await deliverReverted(sites, setTag("reverted"), setTag("first"));
+    assert.deepEqual((await b.s3.getObjectTagging(old)).TagSet, tags("first"));
+  });
+});
+
+describe("a pass whose write another pass has fenced", { concurrency: 2 }, () => {
+  /** Resolves to the changes that the slower pass reports. */
+  async function overtake({ a, b, mirror }, request, revert) {
+    const link = await stallingAt(b, request);
+    const slower = new Mirror(a.scope, a, link.side).pass();
+    await within(300_000, "the request is held up", link.stalled);
+    await revert();
+    await mirror.exits(0);
+    link.resume();
+    const { copied, edited, deleted } = await slower;
+    return { copied, edited, deleted };
+  }
+  const NO_CHANGES = { copied: 0, edited: 0, deleted: 0 };
+
+  test("does not repeat an edit that the source has reverted", async (t) => {
+    const sites = await start(t);
+    const setAcl = (ACL) => sites.a.s3.putObjectAcl({ ...NAME, ACL });
+    await setAcl("public-read");
+    assert.deepEqual(await overtake(sites, EDIT, () => setAcl("private")), NO_CHANGES);
+  });
+
+  test("does not repeat a put of an object that the source has deleted", async (t) => {
+    const sites = await start(t);
+    const { a, mirror } = sites;
+    await a.put("plain/stays", "x");
+    await mirror.pass();
+    await a.put("plain/key", "a body that arrives late");
+    const changes = await overtake(sites, /a body that arrives late/, () => a.object("DELETE", "plain/key"));
+    assert.deepEqual(changes, NO_CHANGES);
+  });
 });

@@ -21,9 +21,11 @@ function countAnswers(bytes) {
   return count;
 }
 
-/** Holds up the first request that matches, until `deliver`, which waits for the site's answer. */
+/** Holds up the first request that matches, until `deliver`, which waits for the site's answer. `resume` instead ends the stall. */
 export async function stallingAt(site, request) {
   const stalled = Promise.withResolvers();
+  const held = [];
+  let hasResumed = false;
   const proxy = createServer((client) => {
     const node = connect(site.port, "127.0.0.1").on("error", () => {});
     site.scope.defer(() => void node.destroy());
@@ -39,7 +41,8 @@ export async function stallingAt(site, request) {
         isStalled = true;
         stalled.resolve({ node, chunk, answers: () => countAnswers(Buffer.concat(received)) });
       }
-      if (!isStalled) node.write(chunk);
+      if (isStalled && !hasResumed) held.push(() => node.write(chunk));
+      else node.write(chunk);
     });
   }).listen(0, "127.0.0.1");
   await once(proxy, "listening");
@@ -47,6 +50,10 @@ export async function stallingAt(site, request) {
   return {
     side: altered(site, { url: `http://127.0.0.1:${proxy.address().port}`, endpoints_only: true }),
     stalled: stalled.promise,
+    resume() {
+      hasResumed = true;
+      for (const send of held) send();
+    },
     async deliver() {
       const { node, chunk, answers } = await stalled.promise;
       const before = answers();

@@ -11,7 +11,7 @@ mod plan;
 
 pub use crossed::Crossed;
 pub use deletes::DeleteBudget;
-pub use epoch::Epoch;
+pub use epoch::{Epoch, Fence, Tenure};
 pub use evidence::{Doomed, Evidence, Revision, Synced, Trace};
 pub use losses::{Circumstances, Hold, Loss, Losses};
 pub use pending::Pending;

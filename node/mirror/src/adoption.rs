@@ -13,6 +13,7 @@ use crate::bucket::Bucket;
 use crate::error::{Error, Kind, Result};
 use crate::guard::Guard;
 use crate::key::{Mode, Syncer};
+use crate::late_writes::LateWrites;
 use crate::ledger::{Filled, Held, Holds, Horizon, Ledger, Past, Rebuilding, Recent, Standing};
 use crate::mark::{continues, next_history};
 use crate::migration::Migration;
@@ -464,6 +465,7 @@ impl Adoption<'_> {
                 past.unwrap_or_default(),
             ),
             guard: Guard::new(self.run.clone(), pair.clone(), holds, overwrites),
+            late_writes: LateWrites::new(self.run.clone(), pair.to.clone()),
             migration: Migration::new(self.run.clone(), pair.clone()),
             takeover: takeover.clone().filter(|_| obstacle.is_some()),
             revoked,

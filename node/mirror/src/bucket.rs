@@ -182,11 +182,10 @@ impl Bucket {
 
     /// One comparison, with the verdict on the losses that it has left. The next one makes them, if all of them are allowed.
     async fn round(&self, mode: Mode) -> Result<Tally> {
-        let Syncer { run, pair, counts, progress, guard, migration, .. } = &self.syncer;
-        if !run.options.dry_run {
-            run.target.fence_late_writes(&pair.to).await.map_err(Error::at_target)?;
-        }
+        let Syncer { run, pair, counts, progress, guard, migration, late_writes, .. } = &self.syncer;
+        // The sample comes first: another mirror may still undo a change that follows the fence.
         let sample = progress.sample().await?;
+        late_writes.fence().await?;
         let first_page = guard.on_comparing().await?;
         let settings = migration.begin().await?;
         if !run.options.dry_run {
@@ -326,7 +325,7 @@ impl Bucket {
                     self.tolerate(saved)?;
                 }
                 let has_company = progress.has_company().await;
-                // A write of the other mirror may still be on its way, and only a comparison fences it.
+                // The other mirror may have left a rebuild unfinished, or be of a release without epochs.
                 if matches!(has_company, Ok(true)) && run.target.is_cluster() {
                     self.pending.lock().on_missed(run.now_ms());
                 }
@@ -386,12 +385,24 @@ impl Bucket {
 
     async fn sync(&self, key: String, listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
         let outcome = self.syncer.sync(&key, listed, mode).await;
+        self.on_synced(&key, outcome)
+    }
+
+    /// Syncs a key that the watch has reported. Another mirror may be about to write what the key held before.
+    async fn sync_reported(&self, key: String) -> Result<Outcome> {
+        match self.syncer.late_writes.fence_other_mirrors().await {
+            Ok(()) => self.sync(key, None, Mode::Lose).await,
+            Err(error) => self.on_synced(&key, Err(error)),
+        }
+    }
+
+    fn on_synced(&self, key: &str, outcome: Result<Outcome>) -> Result<Outcome> {
         self.pending
             .lock()
-            .on_ended(&key, matches!(outcome, Ok(Outcome::Equal | Outcome::Differed | Outcome::Kept)));
+            .on_ended(key, matches!(outcome, Ok(Outcome::Equal | Outcome::Differed | Outcome::Kept)));
         self.has_keys.notify_one();
         if matches!(outcome, Ok(Outcome::Differed)) {
-            self.last_differed.lock().clone_from(&key);
+            key.clone_into(&mut self.last_differed.lock());
         }
         if let Err(error) = &outcome
             && !error.kind.stops_run()
@@ -399,7 +410,7 @@ impl Bucket {
             if self.syncer.run.source.is_cluster() {
                 *self.compare_at.lock() = Instant::now() + SETTLED_AFTER;
             } else if self.retries.lock().len() < RETRIES_MAX {
-                self.retries.lock().insert(key.clone());
+                self.retries.lock().insert(key.to_owned());
             }
             self.on_failure(&error.clone().about(format_args!("{}/{key}", self.syncer.pair.from)));
         }
@@ -460,7 +471,7 @@ impl Bucket {
             while running.len() < KEYS_MAX
                 && let Some(key) = self.pending.lock().begin_next()
             {
-                running.push(self.sync(key, None, Mode::Lose).boxed());
+                running.push(self.sync_reported(key).boxed());
             }
             tokio::select! {
                 biased;

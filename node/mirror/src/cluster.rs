@@ -20,11 +20,10 @@ use node_settings::bucket_config::parse_bucket_config;
 
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
-use crate::late_writes::LateWrites;
 use crate::ledger::Held;
 use crate::readable::{Suspects, is_readable};
 use crate::sharing::ROW;
-use crate::store::{Body, Changes, Listing, Name, Note, Place, Store};
+use crate::store::{Body, Changes, Listing, Name, Note, Place, Stamp, Store};
 use crate::writer::write_version;
 
 pub struct Cluster {
@@ -33,20 +32,22 @@ pub struct Cluster {
     /// For the mirror's own records.
     notes: Client,
     has_rows: bool,
-    late_writes: LateWrites,
 }
 
 impl Cluster {
     /// With `has_rows`, grants and links belong to their bucket. They name it, so it must keep its name.
     pub fn new(client: Client, has_rows: bool) -> Self {
-        let late_writes = LateWrites::default();
-        Self { calls: MirrorCalls::new(&client), notes: client.clone(), client, has_rows, late_writes }
+        Self { calls: MirrorCalls::new(&client), notes: client.clone(), client, has_rows }
     }
 
     /// Reads and writes the mirror's records through another client, where a heartbeat does not queue behind an upload.
     #[must_use]
     pub fn with_notes_through(self, client: &Client) -> Self {
         Self { notes: MirrorCalls::for_records(client), ..self }
+    }
+
+    fn writer(&self, stamp: Stamp) -> Client {
+        stamp.map_or_else(|| self.client.clone(), |epoch| MirrorCalls::with_epoch(&self.client, epoch))
     }
 
     fn stored<'a>(&self, name: Name<'a>) -> Name<'a> {
@@ -248,10 +249,6 @@ impl Store for Cluster {
         Ok(rooms.min().unwrap_or(u64::MAX))
     }
 
-    async fn fence_late_writes(&self, bucket: &str) -> Result<()> {
-        self.late_writes.fence(self, &self.calls, bucket).await
-    }
-
     async fn suspects(&self) -> Result<Suspects> {
         Ok(Suspects::of(&self.client).await?)
     }
@@ -260,11 +257,18 @@ impl Store for Cluster {
         Ok(is_readable(&self.client, self.stored(name), &copy.handle).await?)
     }
 
-    async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {
-        write_version(&self.client, self.stored(name), item, body, place).await
+    async fn write(
+        &self,
+        name: Name<'_>,
+        item: Item,
+        body: Body<'_>,
+        place: Place<'_>,
+        stamp: Stamp,
+    ) -> Result<Item> {
+        write_version(&self.writer(stamp), self.stored(name), item, body, place).await
     }
 
-    async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item) -> Result<()> {
+    async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item, stamp: Stamp) -> Result<()> {
         let (bucket, key) = self.stored(name);
         let request = v1::VersionRequest {
             bucket: bucket.to_owned(),
@@ -277,24 +281,26 @@ impl Store for Cluster {
             is_public: Some(like.is_public()),
             ..Default::default()
         };
+        let calls = MirrorCalls::new(&self.writer(stamp));
         let edit = |condition| {
             let condition = condition_to_wire(condition);
-            self.calls.set_lock(v1::VersionRequest { condition, ..request.clone() })
+            calls.set_lock(v1::VersionRequest { condition, ..request.clone() })
         };
         self.change_copy(name, copy, edit).await
     }
 
     /// The source has removed it, which took an administrator there if it was locked. Compliance retention still holds.
-    async fn remove(&self, name: Name<'_>, copy: &Item) -> Result<()> {
+    async fn remove(&self, name: Name<'_>, copy: &Item, stamp: Stamp) -> Result<()> {
         if copy.is_held() {
-            self.edit(name, copy, &Item::default()).await?;
+            self.edit(name, copy, &Item::default(), stamp.clone()).await?;
         }
         let (bucket, key) = self.stored(name);
+        let writer = self.writer(stamp);
         let purge = |condition| {
             let mut options = VersionOptions::default();
             options.bypass_governance = true;
             options.condition = condition;
-            self.client.purge(bucket, key, Purge::Version(&copy.handle), options)
+            writer.purge(bucket, key, Purge::Version(&copy.handle), options)
         };
         self.change_copy(name, copy, purge).await
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use holdfast_core::mirror::{Losses, Removals, Step, Trace, rebuild_start};
 use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
@@ -11,13 +11,14 @@ use parking_lot::Mutex;
 use crate::error::{Error, Kind, Result};
 use crate::guard::{Guard, is_stray, weakens_lock};
 use crate::item::Item;
+use crate::late_writes::{LateWrites, Permit};
 use crate::migration::Migration;
 use crate::progress::Progress;
 use crate::report::{Action, Change, Counts};
 use crate::run::{Pair, Run, Skip, unix_ms};
 use crate::sharing::{Shared, has_moved, is_live};
 use crate::sides::{Effect, Sides};
-use crate::store::Place;
+use crate::store::{Place, Stamp};
 use crate::takeover::Takeover;
 
 /// Of one key in a row. After them it is left to the next comparison.
@@ -52,6 +53,7 @@ pub(crate) struct Syncer {
     pub(crate) counts: Mutex<Counts>,
     pub(crate) progress: Progress,
     pub(crate) guard: Guard,
+    pub(crate) late_writes: Arc<LateWrites>,
     pub(crate) migration: Migration,
     pub(crate) takeover: Option<Takeover>,
     /// The links and grants that stay revoked, and those of them that were reported.
@@ -63,6 +65,7 @@ pub(crate) struct Syncer {
 struct Attempt<'a> {
     key: &'a str,
     sides: &'a Sides,
+    permit: &'a Arc<Permit>,
     mode: Mode,
     /// An interrupted upload may be continued.
     resumes: bool,
@@ -84,6 +87,8 @@ impl Syncer {
         let mut stuck = 0;
         let mut admitted = None;
         loop {
+            // A listed object is read once more when it is copied.
+            let permit = self.late_writes.permit();
             let mut sides = match listed.take() {
                 Some(sides) => sides,
                 None => Sides::read(&self.run, &self.pair, key).await?,
@@ -129,7 +134,7 @@ impl Syncer {
             };
             match self
                 .apply(
-                    &Attempt { key, sides: &sides, mode, resumes: attempt == 1, trace },
+                    &Attempt { key, sides: &sides, permit: &permit, mode, resumes: attempt == 1, trace },
                     &steps,
                     &mut admitted,
                 )
@@ -255,7 +260,7 @@ impl Syncer {
         }
         if !rebuilt.is_empty() {
             *versions = None;
-            if !self.rebuild(attempt.key, attempt.sides, rebuilt).boxed().await? {
+            if !self.rebuild(attempt.key, attempt.sides, rebuilt, attempt.permit).boxed().await? {
                 return Ok(false);
             }
         }
@@ -266,10 +271,16 @@ impl Syncer {
     }
 
     /// Takes steps that end with the versions that the target has now. `false`: the target has refused a version.
-    pub(crate) async fn rewrite(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<bool> {
+    pub(crate) async fn rewrite(
+        &self,
+        key: &str,
+        sides: &Sides,
+        steps: &[Step],
+        permit: &Arc<Permit>,
+    ) -> Result<bool> {
         self.progress.cover().await?;
         // An upload that it resumed might bring the corrupt file back.
-        let attempt = Attempt { key, sides, mode: Mode::Copy, resumes: false, trace: None };
+        let attempt = Attempt { key, sides, permit, mode: Mode::Copy, resumes: false, trace: None };
         let mut versions = Some(sides.target.clone());
         // An unreadable version may still have intact ranges, so even that is removed only in a rebuild.
         let first_removal = steps.iter().position(|step| matches!(step, Step::Remove { .. }));
@@ -279,7 +290,7 @@ impl Syncer {
                 return Ok(false);
             }
         }
-        Ok(rebuilt.is_empty() || self.rebuild(key, sides, rebuilt).boxed().await?)
+        Ok(rebuilt.is_empty() || self.rebuild(key, sides, rebuilt, permit).boxed().await?)
     }
 
     async fn perform(
@@ -288,9 +299,10 @@ impl Syncer {
         step: Step,
         versions: &mut Option<Vec<Item>>,
     ) -> Result<bool> {
-        let Attempt { key, sides, resumes, .. } = *attempt;
+        let Attempt { key, sides, permit, resumes, .. } = *attempt;
         let name = (&*self.pair.to, key);
         let store = &self.run.target;
+        let recheck = || Sides::check_source(&self.run, &self.pair, key, &sides.source).boxed();
         self.progress.follow_config().await?;
         self.progress.on_changing();
         let from = match (step, versions.take()) {
@@ -301,17 +313,20 @@ impl Syncer {
                 };
                 let place =
                     Place { versions: &known, replaces: matches!(step, Step::Replace { .. }), resumes };
-                let Some(copy) = self.copy(key, &sides.source[from], place).await? else { return Ok(false) };
+                let copy = self.copy(key, &sides.source[from], place, permit.stamp());
+                let Some(copy) = permit.during(copy, recheck).await? else { return Ok(false) };
                 known.push(copy);
                 *versions = Some(known);
                 from
             }
             (Step::Edit { from, at }, _) => {
-                store.edit(name, &sides.target[at], &sides.source[from]).await.map_err(Error::at_target)?;
+                let edit = store.edit(name, &sides.target[at], &sides.source[from], permit.stamp());
+                permit.during(edit.map_err(Error::at_target), recheck).await?;
                 from
             }
             (Step::Remove { at, .. }, _) => {
-                return store.remove(name, &sides.target[at]).await.map(|()| true).map_err(Error::at_target);
+                let removal = store.remove(name, &sides.target[at], permit.stamp());
+                return permit.during(removal.map_err(Error::at_target), recheck).await.map(|()| true);
             }
         };
         if let Some(version) = sides.source[from].written {
@@ -320,7 +335,7 @@ impl Syncer {
         Ok(true)
     }
 
-    async fn copy(&self, key: &str, item: &Item, place: Place<'_>) -> Result<Option<Item>> {
+    async fn copy(&self, key: &str, item: &Item, place: Place<'_>, stamp: Stamp) -> Result<Option<Item>> {
         let _memory = self.run.admit(item.size).await;
         let covered = item.written;
         let (item, body) = match item.is_marker() {
@@ -339,7 +354,7 @@ impl Syncer {
             .paced(body, item.size)
             .inspect_ok(|piece| self.counts.lock().copied_bytes += piece.len() as u64);
         let body = body.inspect_err(|_| is_source_at_fault = true).boxed();
-        match self.run.target.write((&self.pair.to, key), item, body, place).await {
+        match self.run.target.write((&self.pair.to, key), item, body, place, stamp).await {
             Err(error) if is_source_at_fault => Err(error.at_source()),
             Err(Error { kind: Kind::Changed, .. }) => Ok(None),
             copy => copy.map(Some).map_err(Error::at_target),

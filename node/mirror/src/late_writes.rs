@@ -1,52 +1,145 @@
-//! Keeps a write that is still on its way from reaching a cluster's bucket after that has been compared.
+//! Keeps a write that is based on an old read of the source from reaching a cluster's bucket after another mirror has synced its key.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast::{Condition, MirrorCalls};
-use holdfast_core::mirror::Epoch;
+use holdfast::{Condition, WriteEpoch};
+use holdfast_core::mirror::{Epoch, Fence, Tenure};
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
 
 use crate::batch::Batch;
-use crate::error::{Kind, Result};
+use crate::error::{Error, Kind, Result};
 use crate::ledger::ATTEMPTS_MAX;
-use crate::store::{Note, Store};
+use crate::run::{Run, unix_ms};
+use crate::store::{Note, Stamp};
 
-#[derive(Default)]
+/// This run's epochs of one bucket. An S3 target has none.
 pub(crate) struct LateWrites {
-    draws: Batch,
-    drawn: Mutex<Epoch>,
+    run: Arc<Run>,
+    bucket: String,
+    tenure: Mutex<Tenure>,
+    /// When all nodes know of the minimum that this run has last raised. It is locked while the fence is read or written.
+    in_force: tokio::sync::Mutex<Instant>,
+    checks: Batch,
+}
+
+/// Lets the writes through that are based on one read of the source, which must begin after [`LateWrites::permit`].
+pub(crate) struct Permit {
+    late_writes: Arc<LateWrites>,
+    read_under: Mutex<Epoch>,
+    /// The minimum in the latest refusal.
+    told: Mutex<Epoch>,
+    refused: Notify,
 }
 
 impl LateWrites {
-    /// Makes `bucket` refuse every mirror's write that was sent before this call.
-    pub(crate) async fn fence(&self, target: &dyn Store, calls: &MirrorCalls, bucket: &str) -> Result<()> {
-        let draw = async {
-            let target_unix_ms = target.survey(Default::default()).await?.now_unix_ms;
-            let epoch = update(target, "", |counter| counter.next(target_unix_ms)).await?;
-            *self.drawn.lock() = epoch;
-            Ok(())
-        };
-        self.draws.join(draw).await?;
-        let epoch = *self.drawn.lock();
-        calls.raise_epoch(epoch);
-        update(target, bucket, |minimum| minimum.max(epoch)).await?;
-        sleep(Duration::from_millis(Epoch::CACHED_MS)).await;
+    pub(crate) fn new(run: Arc<Run>, bucket: String) -> Arc<Self> {
+        let in_force = Instant::now().into();
+        Arc::new(Self { run, bucket, tenure: Mutex::default(), in_force, checks: Batch::default() })
+    }
+
+    /// Makes the bucket refuse every write that was sent before this call, and every one of another mirror that has read the source
+    /// before it.
+    pub(crate) async fn fence(&self) -> Result<()> {
+        self.raise_unless(|_| false).await
+    }
+
+    /// The same for other mirrors only, at the cost of one read if there are none. Concurrent calls share their requests.
+    pub(crate) async fn fence_other_mirrors(&self) -> Result<()> {
+        self.checks.join(self.raise_unless(|fence| self.tenure.lock().is_alone(fence))).await
+    }
+
+    pub(crate) fn permit(self: &Arc<Self>) -> Arc<Permit> {
+        Arc::new(Permit {
+            late_writes: self.clone(),
+            read_under: self.tenure.lock().latest().into(),
+            told: Mutex::default(),
+            refused: Notify::new(),
+        })
+    }
+
+    async fn raise_unless(&self, is_enough: impl Fn(Fence) -> bool) -> Result<()> {
+        if !self.run.target.is_cluster() || self.run.options.dry_run {
+            return Ok(());
+        }
+        let mut in_force = self.in_force.lock().await;
+        if self.update(|old| (!is_enough(old)).then(|| old.raised(unix_ms()))).await? {
+            *in_force = Instant::now() + Duration::from_millis(Epoch::CACHED_MS);
+        }
+        let wait = sleep_until(*in_force);
+        drop(in_force);
+        wait.await;
         Ok(())
+    }
+
+    /// Takes on the minimum that another mirror has raised, unless this run has done so since the refusal.
+    async fn join(&self, told: Epoch) -> Result<Epoch> {
+        let _alone = self.in_force.lock().await;
+        if self.tenure.lock().latest() < told {
+            self.update(|old| Some(old.joined())).await?;
+        }
+        Ok(self.tenure.lock().latest())
+    }
+
+    /// Changes the fence by compare-and-swap, and answers whether `change` had a new one.
+    async fn update(&self, change: impl Fn(Fence) -> Option<Fence>) -> Result<bool> {
+        let target = &self.run.target;
+        let name = (&*self.bucket, Epoch::ROW);
+        for _ in 0..ATTEMPTS_MAX {
+            let absent = Note { condition: Condition::IfAbsent, ..Note::default() };
+            let note = target.read_note(name).await.map_err(Error::at_target)?.unwrap_or(absent);
+            let old = Fence::from_metadata(&note.metadata);
+            let Some(new) = change(old) else { return Ok(false) };
+            match target.write_note(name, Note { metadata: new.to_metadata(), ..note }).await {
+                Err(error) if error.kind == Kind::Changed => continue,
+                written => written.map_err(Error::at_target)?,
+            }
+            self.tenure.lock().on_stored(old, new);
+            return Ok(true);
+        }
+        Err(Kind::Unavailable.because("other mirrors keep raising its epoch").at_target())
     }
 }
 
-/// Changes a bucket's minimum by compare-and-swap, and answers it. An empty `bucket` stands for the counter.
-async fn update(target: &dyn Store, bucket: &str, change: impl Fn(Epoch) -> Epoch) -> Result<Epoch> {
-    let name = (bucket, Epoch::ROW);
-    for _ in 0..ATTEMPTS_MAX {
-        let absent = Note { condition: Condition::IfAbsent, ..Note::default() };
-        let old = target.read_note(name).await?.unwrap_or(absent);
-        let epoch = change(Epoch::from_metadata(&old.metadata));
-        match target.write_note(name, Note { metadata: epoch.to_metadata(), ..old }).await {
-            Err(error) if error.kind == Kind::Changed => {}
-            written => return written.map(|()| epoch),
+impl Permit {
+    pub(crate) fn stamp(self: &Arc<Self>) -> Stamp {
+        Some(self.clone())
+    }
+
+    /// Waits for `write`, which carries [`Self::stamp`]. Each time another mirror has fenced it, it goes on only if `recheck` passes.
+    pub(crate) async fn during<T, R: Future<Output = Result<()>>>(
+        &self,
+        write: impl Future<Output = Result<T>>,
+        recheck: impl Fn() -> R,
+    ) -> Result<T> {
+        let renewals = async {
+            loop {
+                self.refused.notified().await;
+                let told = *self.told.lock();
+                let joined = self.late_writes.join(told).await?;
+                if self.epoch() < told {
+                    recheck().await?;
+                    *self.read_under.lock() = joined;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            written = write => written,
+            failed = renewals => failed,
         }
     }
-    Err(Kind::Unavailable.because("other mirrors keep raising its epoch"))
+}
+
+impl WriteEpoch for Permit {
+    fn epoch(&self) -> Epoch {
+        self.late_writes.tenure.lock().stamp(*self.read_under.lock())
+    }
+
+    fn on_refused(&self, minimum: Epoch) {
+        *self.told.lock() = minimum;
+        self.refused.notify_one();
+    }
 }

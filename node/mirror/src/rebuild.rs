@@ -6,10 +6,12 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::fmt;
+use std::future::ready;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use holdfast_core::mirror::Step;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::sleep;
@@ -18,8 +20,9 @@ use tokio_util::sync::CancellationToken;
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
 use crate::key::Syncer;
+use crate::late_writes::{LateWrites, Permit};
 use crate::ledger::{Ledger, Rebuilding};
-use crate::run::{Run, survey_target};
+use crate::run::{Pair, Run, survey_target};
 use crate::sides::Sides;
 use crate::spool::{Spool, SpoolWriter};
 use crate::store::{Name, Place};
@@ -46,8 +49,12 @@ pub(crate) struct Rebuilds {
 /// The writes for one key.
 struct Rebuild {
     run: Arc<Run>,
-    bucket: String,
+    pair: Pair,
     key: String,
+    /// The versions that the key is to have.
+    source: Vec<Item>,
+    late_writes: Arc<LateWrites>,
+    permit: Arc<Permit>,
     writes: VecDeque<Write>,
     spool: Spool,
 }
@@ -73,9 +80,15 @@ impl Rebuilds {
 
 impl Syncer {
     /// Takes these removals and appends. The target is unchanged if the source fails. `false`: the target has refused a version.
-    pub(crate) async fn rebuild(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<bool> {
+    pub(crate) async fn rebuild(
+        &self,
+        key: &str,
+        sides: &Sides,
+        steps: &[Step],
+        permit: &Arc<Permit>,
+    ) -> Result<bool> {
         let turn = self.run.rebuilds.turn.clone().lock_owned().await;
-        let mut rebuild = self.prepare_rebuild(key, sides, steps).await?;
+        let mut rebuild = self.prepare_rebuild(key, sides, steps, permit).await?;
         rebuild.check_room().await?;
         // The source may have changed while it was read.
         self.progress.cover().await?;
@@ -86,8 +99,8 @@ impl Syncer {
         tokio::spawn(self.run.rebuilds.ended.clone().run_until_cancelled_owned(async move {
             let _turn = turn;
             if let Err(Err(error)) = sender.send(rebuild.carry_out().await) {
-                let Rebuild { run, bucket, key, .. } = rebuild;
-                run.observer.on_failure(&error.about(format_args!("{bucket}/{key}")).message);
+                let Rebuild { run, pair, key, .. } = rebuild;
+                run.observer.on_failure(&error.about(format_args!("{}/{key}", pair.to)).message);
             }
         }));
         let is_done = receiver.await.expect("the task answers")?;
@@ -117,7 +130,8 @@ impl Syncer {
         if !is_abandoned(&ledger.read().await?) {
             return Ok(());
         }
-        fence_interrupted(&self.run, &self.pair.to).await?;
+        // It may have been another mirror's, which has ended after this comparison began.
+        self.late_writes.fence().await?;
         if complete(key).await? {
             let forget = |record: &mut Rebuilding| {
                 if is_abandoned(record) {
@@ -129,7 +143,13 @@ impl Syncer {
         Ok(())
     }
 
-    async fn prepare_rebuild(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<Rebuild> {
+    async fn prepare_rebuild(
+        &self,
+        key: &str,
+        sides: &Sides,
+        steps: &[Step],
+        permit: &Arc<Permit>,
+    ) -> Result<Rebuild> {
         // The versions that go for good go first, so that the limit on deletes cannot hold the rest of an interrupted rebuild.
         let mut steps = steps.to_vec();
         let removals = steps.iter().take_while(|step| matches!(step, Step::Remove { .. })).count();
@@ -147,8 +167,11 @@ impl Syncer {
         }
         Ok(Rebuild {
             run: self.run.clone(),
-            bucket: self.pair.to.clone(),
+            pair: self.pair.clone(),
             key: key.to_owned(),
+            source: sides.source.clone(),
+            late_writes: self.late_writes.clone(),
+            permit: permit.clone(),
             writes,
             spool: spool.finish().await.map_err(spool_error)?,
         })
@@ -191,28 +214,49 @@ impl Rebuild {
 
     async fn carry_out(&mut self) -> Result<bool> {
         let run = self.run.clone();
-        let (bucket, key) = (self.bucket.clone(), self.key.clone());
+        let (bucket, key) = (self.pair.to.clone(), self.key.clone());
         let ledger = Ledger { store: &*run.target, bucket: &bucket };
         if ledger.read::<Rebuilding>().await?.key.as_ref() == Some(&key) {
-            fence_interrupted(&run, &bucket).await?;
+            self.late_writes.fence().await?;
         }
         record_begun(&run, (&bucket, &key)).await?;
-        let written = tokio::select! {
+        let is_done = tokio::select! {
             biased;
-            written = self.write() => written,
+            written = self.write_checked() => written?,
             never = send_heartbeats(ledger, &key) => match never {},
         };
-        let is_done = written.map_err(|error| {
-            error.at_target().about("the target may lack some of its versions until the next pass")
-        })?;
         if is_done {
             ledger.update(|record: &mut Rebuilding| drop(record.key.take_if(|own| *own == key))).await?;
         }
         Ok(is_done)
     }
 
+    /// Another mirror's fence must not stop the writes halfway. So the source is checked only afterwards, while the record still
+    /// tells a promotion of the key.
+    async fn write_checked(&mut self) -> Result<bool> {
+        let permit = self.permit.clone();
+        let was_fenced = AtomicBool::new(false);
+        let on_fenced = || {
+            was_fenced.store(true, Ordering::Relaxed);
+            ready(Ok(()))
+        };
+        let is_done = permit
+            .during(self.write().map_err(Error::at_target), on_fenced)
+            .await
+            .map_err(|error| error.about("the target may lack some of its versions until the next pass"))?;
+        if is_done && was_fenced.load(Ordering::Relaxed) {
+            // Only a comparison completes a recorded rebuild, so the key must fail instead of being tried again.
+            let outdated = |error: Error| {
+                Kind::Unavailable
+                    .because(error.about("its rebuilt history may be outdated until the next pass").message)
+            };
+            Sides::check_source(&self.run, &self.pair, &self.key, &self.source).await.map_err(outdated)?;
+        }
+        Ok(is_done)
+    }
+
     async fn write(&mut self) -> Result<bool> {
-        let name = (&*self.bucket, &*self.key);
+        let name = (&*self.pair.to, &*self.key);
         let target = &self.run.target;
         // `None` after a removal, which may have changed the key's current version.
         let mut versions = None;
@@ -220,7 +264,7 @@ impl Rebuild {
             let known = versions.take();
             let (item, pieces) = match write {
                 Write::Remove(copy) => {
-                    target.remove(name, &copy).await?;
+                    target.remove(name, &copy, self.permit.stamp()).await?;
                     continue;
                 }
                 Write::Append { item, pieces } => (item, pieces),
@@ -235,7 +279,7 @@ impl Rebuild {
             });
             // An upload that it resumed might bring a corrupt file back.
             let place = Place { versions: &known, replaces: false, resumes: false };
-            match target.write(name, item, body.boxed(), place).await {
+            match target.write(name, item, body.boxed(), place, self.permit.stamp()).await {
                 Err(Error { kind: Kind::Changed, .. }) => return Ok(false),
                 copy => known.push(copy?),
             }
@@ -267,11 +311,6 @@ async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
         Some(why) => Err(Kind::Invalid.because(format!("its history must be rebuilt, and {why}"))),
         None => Ok(()),
     }
-}
-
-/// The rebuild may have been another mirror's, which has ended after this comparison began.
-async fn fence_interrupted(run: &Run, bucket: &str) -> Result<()> {
-    run.target.fence_late_writes(bucket).await.map_err(Error::at_target)
 }
 
 async fn send_heartbeats(ledger: Ledger<'_>, key: &str) -> Infallible {

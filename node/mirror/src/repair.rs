@@ -40,6 +40,7 @@ impl Syncer {
     }
 
     async fn repair_key(&self, key: &str) -> Result<bool> {
+        let permit = self.late_writes.permit();
         let sides = Sides::read(&self.run, &self.pair, key).await?;
         let mut unreadable = Vec::new();
         for (at, copy) in
@@ -73,7 +74,7 @@ impl Syncer {
         }
         crate::key::check_possible(&sides, &steps).map_err(not_repaired)?;
         let is_dry_run = self.run.options.dry_run;
-        if !is_dry_run && !self.rewrite(key, &sides, &steps).await.map_err(not_repaired)? {
+        if !is_dry_run && !self.rewrite(key, &sides, &steps, &permit).await.map_err(not_repaired)? {
             // Some versions may have been removed already.
             self.sync(key, None, Mode::Copy).await?;
             return Err(Kind::Changed.because("it changed at the target during its repair: repeat the pass"));

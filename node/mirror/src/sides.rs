@@ -8,7 +8,7 @@ use holdfast_core::attribute::Attribute;
 use holdfast_core::mirror::{Likeness, Removals, Step, plan};
 use holdfast_core::versions::{Lock, Retention, RetentionMode, VersionId};
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::item::Item;
 use crate::run::{Pair, Run, Skip, unix_ms};
 use crate::store::Listing;
@@ -53,6 +53,14 @@ impl Sides {
         let target = run.target.versions((&pair.to, key)).await.map_err(Error::at_target)?;
         let source = run.source.versions((&pair.from, key)).await.map_err(Error::at_source)?;
         Ok(Self::new(run, source, target))
+    }
+
+    /// Errors unless the source still has these versions of the key.
+    pub(crate) async fn check_source(run: &Run, pair: &Pair, key: &str, versions: &[Item]) -> Result<()> {
+        if Self::read(run, pair, key).await?.source == versions {
+            return Ok(());
+        }
+        Err(Kind::Changed.because("it has changed at the source, and another mirror works on its bucket"))
     }
 
     /// Every key of either side, in order. It ends after an error.

@@ -1,10 +1,11 @@
 //! What a mirror needs of either side.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use holdfast::{Condition, ImportedSettings};
+use holdfast::{Condition, ImportedSettings, WriteEpoch};
 use holdfast_core::ids::ObjectKey;
 use holdfast_core::mirror::Trace;
 use holdfast_proto::v1::{ExportSettingsRequest, ExportedSettings, ImportSettingsRequest};
@@ -23,6 +24,9 @@ pub(crate) type Body<'a> = BoxStream<'a, Result<Bytes>>;
 pub(crate) type Listing<'a> = BoxStream<'a, Result<(String, Item)>>;
 /// The keys that have changed. `None`: any may have.
 pub(crate) type Changes = BoxStream<'static, Result<Option<Vec<String>>>>;
+
+/// The epoch of a write to a cluster. A promotion's writes have none.
+pub(crate) type Stamp = Option<Arc<dyn WriteEpoch>>;
 
 /// A bucket and a key.
 pub(crate) type Name<'a> = (&'a str, &'a str);
@@ -120,10 +124,6 @@ pub trait Store: Send + Sync {
     async fn room_bytes(&self) -> Result<u64> {
         Ok(u64::MAX)
     }
-    /// Makes sure that no write that a mirror has sent so far changes this bucket any more. An S3 store cannot.
-    async fn fence_late_writes(&self, _bucket: &str) -> Result<()> {
-        Ok(())
-    }
     /// The objects that it may be unable to read. An S3 store does not tell.
     async fn suspects(&self) -> Result<Suspects> {
         Ok(Suspects::Named(BTreeSet::new()))
@@ -133,8 +133,15 @@ pub trait Store: Send + Sync {
         Ok(true)
     }
     /// Answers the copy.
-    async fn write(&self, name: Name<'_>, item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item>;
+    async fn write(
+        &self,
+        name: Name<'_>,
+        item: Item,
+        body: Body<'_>,
+        place: Place<'_>,
+        stamp: Stamp,
+    ) -> Result<Item>;
     /// Gives `copy` the tags, lock and ACL of `like`.
-    async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item) -> Result<()>;
-    async fn remove(&self, name: Name<'_>, copy: &Item) -> Result<()>;
+    async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item, stamp: Stamp) -> Result<()>;
+    async fn remove(&self, name: Name<'_>, copy: &Item, stamp: Stamp) -> Result<()>;
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::error::{Code, Error};
 use holdfast_core::ids::{ObjectName, SYSTEM_BUCKET};
-use holdfast_core::mirror::Epoch;
+use holdfast_core::mirror::{Epoch, Fence};
 use holdfast_core::system_table::SystemTable;
 use node_backend::backend::Backend;
 use node_backend::request::object_of;
@@ -63,7 +63,7 @@ impl MirrorEpochs {
         let row = SystemTable::MIRRORS.name(&format!("{}/{bucket}", Epoch::ROW))?;
         let minimum = match backend.head(row, deadline).await {
             Err(error) if error.code == Code::NotFound => Epoch::default(),
-            record => Epoch::from_metadata(&object_of(&record?)?.metadata),
+            record => Fence::from_metadata(&object_of(&record?)?.metadata).minimum,
         };
         *cached = Some((minimum, read));
         Ok(minimum)

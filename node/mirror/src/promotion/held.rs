@@ -84,9 +84,9 @@ impl Promotion<'_> {
                 let item =
                     Item::saved(VersionId::Null, Head::of(&object), 0, object.hash, object.modified_unix_ms);
                 let place = Place { versions: &versions, replaces: true, resumes: false };
-                self.target.write(name, item, stream::empty().boxed(), place).await?;
+                self.target.write(name, item, stream::empty().boxed(), place, None).await?;
             } else if deletes {
-                self.target.remove(name, copy).await?;
+                self.target.remove(name, copy, None).await?;
             }
             self.observer.on_change(&Change {
                 done: deletes,

@@ -43,7 +43,7 @@ use self::settings::SettingsReader;
 use crate::error::{Kind, Result};
 use crate::item::{Item, ORIGIN};
 use crate::run::{Skip, unix_ms};
-use crate::store::{Body, Listing, Name, Note, PROMOTING, Place, SourceSettings, Store};
+use crate::store::{Body, Listing, Name, Note, PROMOTING, Place, SourceSettings, Stamp, Store};
 
 const ORIGIN_HEADER: &str = "x-amz-meta-holdfast-source";
 /// Marks a copy that the store has taken only without its tags.
@@ -455,7 +455,14 @@ impl Store for S3 {
         Reader::new(self, name, item.clone()).read().await
     }
 
-    async fn write(&self, name: Name<'_>, mut item: Item, body: Body<'_>, place: Place<'_>) -> Result<Item> {
+    async fn write(
+        &self,
+        name: Name<'_>,
+        mut item: Item,
+        body: Body<'_>,
+        place: Place<'_>,
+        _: Stamp,
+    ) -> Result<Item> {
         let lock =
             if self.skips.contains(&Skip::Locks) { Lock::default() } else { item.lock_in_force(unix_ms()) };
         lock.set(&mut item.head.headers);
@@ -475,11 +482,11 @@ impl Store for S3 {
     }
 
     /// Only the lock can differ: tags are part of the fingerprint.
-    async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item) -> Result<()> {
+    async fn edit(&self, name: Name<'_>, copy: &Item, like: &Item, _: Stamp) -> Result<()> {
         write::edit_lock(Commit { store: self, name, expected: Expected::Anything }, copy, like).await
     }
 
-    async fn remove(&self, name: Name<'_>, copy: &Item) -> Result<()> {
+    async fn remove(&self, name: Name<'_>, copy: &Item, _: Stamp) -> Result<()> {
         let commit = Commit { store: self, name: not_reserved(name)?, expected: Expected::of(Some(copy)) };
         match commit.send(self.endpoint.call(Method::Delete, name)).await {
             Err(error) if error.kind == Kind::Changed && self.head(name).await?.is_none() => Ok(()),
