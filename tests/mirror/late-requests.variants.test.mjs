@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Scope } from "../harness/scope.mjs";
 import { within } from "../harness/wait.mjs";
@@ -182,4 +183,46 @@ describe("a pass whose write another pass has fenced", { concurrency: 2 }, () =>
     const changes = await overtake(sites, /a body that arrives late/, () => a.object("DELETE", "plain/key"));
     assert.deepEqual(changes, NO_CHANGES);
   });
+});
+
+test("a pass fences a mirror that began during its comparison", async (t) => {
+  const { a, b, mirror } = await start(t);
+  // A comparison reads this record between its fence and its listing.
+  const slow = await stallingAt(b, /rebuilding\/kept/);
+  const pass = new Mirror(a.scope, a, slow.side).spawn();
+  await within(300_000, "the comparison has begun", slow.stalled);
+  pass.kill("SIGSTOP");
+  await a.s3.putObjectAcl({ ...NAME, ACL: "public-read" });
+  const link = await stallingAt(b, EDIT);
+  await killAtStall(link, new Mirror(a.scope, a, link.side).spawn());
+  await a.s3.putObjectAcl({ ...NAME, ACL: "private" });
+  slow.resume();
+  pass.kill("SIGCONT");
+  assert.equal(await within(300_000, pass.name, pass.exited), 0, pass.stderr);
+
+  await link.deliver();
+  await mirror.exits(0, "--promote");
+  assert.equal(await anonymousStatus(b, KEY), 401);
+});
+
+test("two followers do not fence each other for every key", async (t) => {
+  const { a, b } = await start(t);
+  let raises = 0;
+  const countRaises = (chunk) => {
+    if (/shared..false/s.test(chunk)) raises++;
+    return false;
+  };
+  const link = await stallingAt(b, { test: countRaises });
+  const followers = [];
+  for (let count = 0; count < 2; count++) followers.push(await new Mirror(a.scope, a, link.side).follow());
+  const began = performance.now();
+  for (let number = 0; number < 40; number++) {
+    await a.put(`kept/${number}`, "x");
+    await followers[0].until(`kept/${number} is copied`, async () => (await b.object("GET", `kept/${number}`)).status === 200);
+    await sleep(200);
+  }
+  // In five seconds, each may fence once alone and once beside the other, and repeat a fence that has lost a race.
+  const periods = 1 + Math.ceil((performance.now() - began) / 5000);
+  assert(raises >= 2 && raises <= 6 * periods, `${raises} fences in ${periods} periods`);
+  for (const follower of followers) await follower.until("the lag ends", async () => (await follower.metric("lag_seconds", "kept")) === 0);
 });

@@ -44,6 +44,8 @@ const IDLE_PERIODS: Limit = Limit::new("idle periods of a mirror", 60, 2);
 const CHECK_PERIODS: u32 = 5;
 /// The failed keys of an S3 source that are tried again before its next listing.
 const RETRIES_MAX: usize = 1000;
+/// Between the comparisons beside another mirror. Each fences that mirror's writes, which need time to get through.
+const PAUSE_BESIDE_ANOTHER: Duration = Duration::from_secs(5);
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
@@ -59,6 +61,8 @@ pub(crate) struct Bucket {
     began_ms: u64,
     /// When the last message of the watch came.
     heard_ms: Mutex<u64>,
+    /// When the last comparison began to fence late writes.
+    fenced_ms: Mutex<u64>,
     compare_at: Mutex<Instant>,
     last_differed: Mutex<String>,
     filled: OnceCell<()>,
@@ -99,6 +103,7 @@ impl Bucket {
             outage_since_ms: Mutex::default(),
             began_ms: now_ms,
             heard_ms: Mutex::default(),
+            fenced_ms: Mutex::default(),
             compare_at: (Instant::now() + SETTLED_AFTER).into(),
         }
     }
@@ -154,18 +159,35 @@ impl Bucket {
 
     async fn rounds(&self) -> Result<bool> {
         let mut mode = Mode::Copy;
+        let mut was_disturbed = false;
         for _ in 0..ROUNDS_MAX {
+            let foreign_saves = self.syncer.progress.known_foreign_saves();
             let tally = self.round(mode).await?;
             mode = tally.next_mode();
+            was_disturbed = tally.is_done() && self.has_another_written(foreign_saves).await?;
+            if was_disturbed {
+                continue;
+            }
             if mode == Mode::Copy && (tally.differed == 0 || tally.is_held || tally.failed > 0) {
                 return Ok(tally.is_done());
             }
         }
-        self.syncer
-            .run
-            .observer
-            .on_notice(&format!("{}/{} still differed in the last comparison: the source is changing, or the target does not list what it was given", self.syncer.pair.from, self.last_differed.lock()));
+        let Syncer { run, pair, .. } = &self.syncer;
+        run.observer.on_notice(&match was_disturbed {
+            true => format!("another mirror kept changing bucket {} during its comparisons: stop that mirror or the source's writers, and repeat the pass", pair.to),
+            false => format!("{}/{} still differed in the last comparison: the source is changing, or the target does not list what it was given", pair.from, self.last_differed.lock()),
+        });
         Ok(false)
+    }
+
+    /// Whether another mirror may have changed a key after the comparison has listed it. Its later writes are fenced.
+    async fn has_another_written(&self, known_foreign_saves: u64) -> Result<bool> {
+        let Syncer { run, progress, late_writes, .. } = &self.syncer;
+        if !run.target.is_cluster() {
+            return Ok(false);
+        }
+        late_writes.fence_other_mirrors().await?;
+        Ok(progress.read_foreign_saves().await? > known_foreign_saves)
     }
 
     pub(crate) async fn follow(&self) -> Result<Infallible> {
@@ -185,7 +207,9 @@ impl Bucket {
         let Syncer { run, pair, counts, progress, guard, migration, late_writes, .. } = &self.syncer;
         // The sample comes first: another mirror may still undo a change that follows the fence.
         let sample = progress.sample().await?;
+        let fenced_ms = run.now_ms();
         late_writes.fence().await?;
+        *self.fenced_ms.lock() = fenced_ms;
         let first_page = guard.on_comparing().await?;
         let settings = migration.begin().await?;
         if !run.options.dry_run {
@@ -314,6 +338,7 @@ impl Bucket {
             }
         };
         let marks = async {
+            let mut foreign_saves = 0;
             loop {
                 for _ in 0..CHECK_PERIODS {
                     sleep(self.save_period()).await;
@@ -324,12 +349,13 @@ impl Bucket {
                     }
                     self.tolerate(saved)?;
                 }
-                let has_company = progress.has_company().await;
+                let known = foreign_saves;
+                let read = progress.read_foreign_saves().await;
+                self.tolerate(read.map(|count| foreign_saves = count))?;
                 // The other mirror may have left a rebuild unfinished, or be of a release without epochs.
-                if matches!(has_company, Ok(true)) && run.target.is_cluster() {
+                if foreign_saves > known && run.target.is_cluster() {
                     self.pending.lock().on_missed(run.now_ms());
                 }
-                self.tolerate(has_company.map(drop))?;
             }
         };
         tokio::select! {
@@ -385,21 +411,31 @@ impl Bucket {
 
     async fn sync(&self, key: String, listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
         let outcome = self.syncer.sync(&key, listed, mode).await;
-        self.on_synced(&key, outcome)
+        self.pending.lock().on_ended(&key, is_synced(&outcome));
+        self.on_outcome(&key, outcome)
     }
 
-    /// Syncs a key that the watch has reported. Another mirror may be about to write what the key held before.
+    /// Syncs a key that the watch has reported. If another mirror may still write what the key held before, the change counts towards
+    /// the lag until a comparison has fenced that mirror.
     async fn sync_reported(&self, key: String) -> Result<Outcome> {
-        match self.syncer.late_writes.fence_other_mirrors().await {
-            Ok(()) => self.sync(key, None, Mode::Lose).await,
-            Err(error) => self.on_synced(&key, Err(error)),
+        let fenced_ms = *self.fenced_ms.lock();
+        let may_be_undone = self.syncer.late_writes.are_possible().await;
+        let outcome = match &may_be_undone {
+            Ok(_) => self.syncer.sync(&key, None, Mode::Lose).await,
+            Err(error) => Err(error.clone()),
+        };
+        let mut pending = self.pending.lock();
+        if matches!(may_be_undone, Ok(true)) {
+            // The key is still among the pending ones. No write undoes a change from before the last fence.
+            let since_ms = pending.oldest_ms().unwrap_or_default().max(fenced_ms);
+            pending.on_missed(since_ms);
         }
+        pending.on_ended(&key, is_synced(&outcome));
+        drop(pending);
+        self.on_outcome(&key, outcome)
     }
 
-    fn on_synced(&self, key: &str, outcome: Result<Outcome>) -> Result<Outcome> {
-        self.pending
-            .lock()
-            .on_ended(key, matches!(outcome, Ok(Outcome::Equal | Outcome::Differed | Outcome::Kept)));
+    fn on_outcome(&self, key: &str, outcome: Result<Outcome>) -> Result<Outcome> {
         self.has_keys.notify_one();
         if matches!(outcome, Ok(Outcome::Differed)) {
             key.clone_into(&mut self.last_differed.lock());
@@ -505,6 +541,7 @@ impl Bucket {
             let compared: Result<bool> = compared.await;
             self.pending.lock().on_compared(compared.is_ok());
             pause = match compared {
+                Ok(true) if self.syncer.late_writes.has_fenced_another() => PAUSE_BESIDE_ANOTHER,
                 Ok(true) => PAUSE_MIN,
                 Ok(false) if mode == Mode::Copy && !self.syncer.run.source.is_cluster() => {
                     self.retry_until_interval_ends().await?;
@@ -540,6 +577,10 @@ impl Bucket {
         }
         Ok(())
     }
+}
+
+fn is_synced(outcome: &Result<Outcome>) -> bool {
+    matches!(outcome, Ok(Outcome::Equal | Outcome::Differed | Outcome::Kept))
 }
 
 impl Tally {

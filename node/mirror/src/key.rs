@@ -302,7 +302,7 @@ impl Syncer {
         let Attempt { key, sides, permit, resumes, .. } = *attempt;
         let name = (&*self.pair.to, key);
         let store = &self.run.target;
-        let recheck = || Sides::check_source(&self.run, &self.pair, key, &sides.source).boxed();
+        let recheck = || self.recheck(key, sides).boxed();
         self.progress.follow_config().await?;
         self.progress.on_changing();
         let from = match (step, versions.take()) {
@@ -333,6 +333,12 @@ impl Syncer {
             self.progress.on_crossed(key, version);
         }
         Ok(true)
+    }
+
+    /// Prepares the repetition of a write that another mirror has fenced. That mirror learns of it from the standing.
+    async fn recheck(&self, key: &str, sides: &Sides) -> Result<()> {
+        Sides::check_source(&self.run, &self.pair, key, &sides.source).await?;
+        self.progress.cover().await
     }
 
     async fn copy(&self, key: &str, item: &Item, place: Place<'_>, stamp: Stamp) -> Result<Option<Item>> {

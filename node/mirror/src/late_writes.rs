@@ -1,6 +1,7 @@
 //! Keeps a write that is based on an old read of the source from reaching a cluster's bucket after another mirror has synced its key.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast::{Condition, WriteEpoch};
@@ -22,7 +23,10 @@ pub(crate) struct LateWrites {
     tenure: Mutex<Tenure>,
     /// When all nodes know of the minimum that this run has last raised. It is locked while the fence is read or written.
     in_force: tokio::sync::Mutex<Instant>,
+    has_fenced_another: AtomicBool,
     checks: Batch,
+    /// The result of the last of the `checks`.
+    are_possible: AtomicBool,
 }
 
 /// Lets the writes through that are based on one read of the source, which must begin after [`LateWrites::permit`].
@@ -37,18 +41,45 @@ pub(crate) struct Permit {
 impl LateWrites {
     pub(crate) fn new(run: Arc<Run>, bucket: String) -> Arc<Self> {
         let in_force = Instant::now().into();
-        Arc::new(Self { run, bucket, tenure: Mutex::default(), in_force, checks: Batch::default() })
+        Arc::new(Self {
+            run,
+            bucket,
+            tenure: Mutex::default(),
+            in_force,
+            has_fenced_another: AtomicBool::default(),
+            checks: Batch::default(),
+            are_possible: AtomicBool::default(),
+        })
     }
 
     /// Makes the bucket refuse every write that was sent before this call, and every one of another mirror that has read the source
     /// before it.
     pub(crate) async fn fence(&self) -> Result<()> {
-        self.raise_unless(|_| false).await
+        let raises = |tenure: Tenure, fence| {
+            self.has_fenced_another.store(has_begun(tenure) && !tenure.is_alone(fence), Ordering::Relaxed);
+            true
+        };
+        self.raise_if(raises).await
     }
 
-    /// The same for other mirrors only, at the cost of one read if there are none. Concurrent calls share their requests.
+    /// The same for other mirrors only, at the cost of one read if there are none.
     pub(crate) async fn fence_other_mirrors(&self) -> Result<()> {
-        self.checks.join(self.raise_unless(|fence| self.tenure.lock().is_alone(fence))).await
+        self.raise_if(|tenure, fence| !tenure.is_alone(fence)).await
+    }
+
+    /// Whether the last [`Self::fence`] has found that another mirror works beside this one.
+    pub(crate) fn has_fenced_another(&self) -> bool {
+        self.has_fenced_another.load(Ordering::Relaxed)
+    }
+
+    /// Whether another mirror may still write what it has read before this call. Concurrent calls share their requests.
+    pub(crate) async fn are_possible(&self) -> Result<bool> {
+        let raises = |tenure: Tenure, fence| {
+            self.are_possible.store(has_begun(tenure) && !tenure.is_alone(fence), Ordering::Relaxed);
+            !has_begun(tenure)
+        };
+        self.checks.join(self.raise_if(raises)).await?;
+        Ok(self.are_possible.load(Ordering::Relaxed))
     }
 
     pub(crate) fn permit(self: &Arc<Self>) -> Arc<Permit> {
@@ -60,12 +91,12 @@ impl LateWrites {
         })
     }
 
-    async fn raise_unless(&self, is_enough: impl Fn(Fence) -> bool) -> Result<()> {
+    async fn raise_if(&self, raises: impl Fn(Tenure, Fence) -> bool) -> Result<()> {
         if !self.run.target.is_cluster() || self.run.options.dry_run {
             return Ok(());
         }
         let mut in_force = self.in_force.lock().await;
-        if self.update(|old| (!is_enough(old)).then(|| old.raised(unix_ms()))).await? {
+        if self.update(|old| raises(*self.tenure.lock(), old).then(|| old.raised(unix_ms()))).await? {
             *in_force = Instant::now() + Duration::from_millis(Epoch::CACHED_MS);
         }
         let wait = sleep_until(*in_force);
@@ -101,6 +132,10 @@ impl LateWrites {
         }
         Err(Kind::Unavailable.because("other mirrors keep raising its epoch").at_target())
     }
+}
+
+fn has_begun(tenure: Tenure) -> bool {
+    tenure.latest() != Epoch::default()
 }
 
 impl Permit {

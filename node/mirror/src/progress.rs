@@ -45,8 +45,8 @@ struct State {
     seen: Crossed,
     /// The writes that have crossed since the last save.
     recent: VecDeque<u64>,
-    /// Another mirror has stored the standing, as it does before each change, since the last [`Progress::has_company`].
-    has_company: bool,
+    /// How often other mirrors were found to have stored the standing, as they do before each change.
+    foreign_saves: u64,
     /// The target or the horizon has changed since the last [`Progress::save`].
     is_mark_due: bool,
     /// The bucket's settings that have crossed, and how often they have changed in this run.
@@ -274,7 +274,7 @@ impl Progress {
         let stored = self.ledger().update(change).await?;
         let mut state = self.state.lock();
         state.saves = saves.max(stored.saves);
-        state.has_company |= stored.saves > saves + 1;
+        state.foreign_saves += stored.saves.saturating_sub(saves + 1);
         Ok(())
     }
 
@@ -310,14 +310,19 @@ impl Progress {
         stored.stopped.clone().map_or(Ok(stored), |cause| Err(Error::diverged(cause)))
     }
 
-    /// Checks the standing, and answers whether another mirror may have changed the bucket since the last call.
-    pub(crate) async fn has_company(&self) -> Result<bool> {
+    /// A count that rises whenever another mirror is found to have begun a change of the bucket.
+    pub(crate) fn known_foreign_saves(&self) -> u64 {
+        self.state.lock().foreign_saves
+    }
+
+    /// Checks the standing, and brings that count up to date.
+    pub(crate) async fn read_foreign_saves(&self) -> Result<u64> {
         let _alone = self.saving.lock().await;
         let stored = self.check_standing().await?;
         let mut state = self.state.lock();
-        let has_company = std::mem::take(&mut state.has_company) || stored.saves > state.saves;
+        state.foreign_saves += stored.saves.saturating_sub(state.saves);
         state.saves = state.saves.max(stored.saves);
-        Ok(has_company)
+        Ok(state.foreign_saves)
     }
 
     /// Keeps every later run from continuing, also once the evidence has expired.

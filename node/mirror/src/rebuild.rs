@@ -244,13 +244,16 @@ impl Rebuild {
             .during(self.write().map_err(Error::at_target), on_fenced)
             .await
             .map_err(|error| error.about("the target may lack some of its versions until the next pass"))?;
-        if is_done && was_fenced.load(Ordering::Relaxed) {
+        if is_done
+            && was_fenced.load(Ordering::Relaxed)
+            && let Err(error) = Sides::check_source(&self.run, &self.pair, &self.key, &self.source).await
+        {
+            // The other mirror may have removed the record since the last heartbeat.
+            let ledger = Ledger { store: &*self.run.target, bucket: &self.pair.to };
+            ledger.update(|record| beat(record, &self.key)).await?;
             // Only a comparison completes a recorded rebuild, so the key must fail instead of being tried again.
-            let outdated = |error: Error| {
-                Kind::Unavailable
-                    .because(error.about("its rebuilt history may be outdated until the next pass").message)
-            };
-            Sides::check_source(&self.run, &self.pair, &self.key, &self.source).await.map_err(outdated)?;
+            let outdated = error.about("its rebuilt history may be outdated until the next pass");
+            return Err(Kind::Unavailable.because(outdated.message));
         }
         Ok(is_done)
     }
