@@ -13,7 +13,7 @@ import { assertFails, MIB } from "../harness/server.mjs";
 import { uploadFiles } from "../harness/upload-files.mjs";
 import { until, within } from "../harness/wait.mjs";
 import { LAST_REQUEST, overtaken } from "./overtaking.mjs";
-import { history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
+import { altered, history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
 import { PURGE_OF_OLDEST, stallingAt } from "./stalling.mjs";
 
 const KEY = "kept/key";
@@ -143,6 +143,27 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     await mirror.exits(0);
     await within(300_000, "the purge is answered", link.deliver());
     assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
+  });
+
+  test("counts towards another mirror's lag, and brings back no version that the source has purged meanwhile", async (t) => {
+    const { source, target, mirror, flags } = await failback(t);
+    const name = { Bucket: "kept", Key: "key" };
+    const { VersionId } = await source.s3.putObject({ ...name, Body: "purged later ".repeat(200_000) });
+    const link = await stallingAt(target, /purged later/);
+    const pass = new Mirror(source.scope, source, altered(link.side, { token_file: "a/admin.key" })).spawn(...flags);
+    await within(300_000, "the upload is held up", link.stalled);
+    await source.s3.deleteObject({ ...name, VersionId });
+    const follower = await mirror.follow();
+    const lag = () => follower.metric("lag_seconds", "kept");
+    await follower.until("it has listed the key", () => /^[1-9]\d* keys compared/m.test(follower.stderr));
+    assert((await lag()) > 0);
+
+    link.resume();
+    await within(300_000, pass.name, pass.exited);
+    assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
+    await follower.until("the lag ends", async () => (await lag()) === 0);
+    await follower.stop();
+    assert.doesNotMatch(await mirror.exits(0, "--promote"), /rebuilding/);
   });
 
   test("is finished without the source before a promotion, even one with --accept-loss", async (t) => {

@@ -81,6 +81,8 @@ pub(crate) struct Tally {
     unread: u64,
     /// Some key has failed because a side did not answer.
     has_gaps: bool,
+    /// A rebuild may have changed its key after the listing, so the comparison proves nothing.
+    is_beside_rebuild: bool,
     /// The losses that it has not made.
     losses: Losses,
     /// The guard has decided against them.
@@ -164,7 +166,8 @@ impl Bucket {
             let foreign_saves = self.syncer.progress.known_foreign_saves();
             let tally = self.round(mode).await?;
             mode = tally.next_mode();
-            was_disturbed = tally.is_done() && self.has_another_written(foreign_saves).await?;
+            was_disturbed =
+                tally.is_beside_rebuild || tally.is_done() && self.has_another_written(foreign_saves).await?;
             if was_disturbed {
                 continue;
             }
@@ -174,7 +177,7 @@ impl Bucket {
         }
         let Syncer { run, pair, .. } = &self.syncer;
         run.observer.on_notice(&match was_disturbed {
-            true => format!("another mirror kept changing bucket {} during its comparisons: stop that mirror or the source's writers, and repeat the pass", pair.to),
+            true => format!("another mirror kept changing bucket {} during its comparisons: repeat the pass once that mirror has ended", pair.to),
             false => format!("{}/{} still differed in the last comparison: the source is changing, or the target does not list what it was given", pair.from, self.last_differed.lock()),
         });
         Ok(false)
@@ -212,10 +215,12 @@ impl Bucket {
         *self.fenced_ms.lock() = fenced_ms;
         let first_page = guard.on_comparing().await?;
         let settings = migration.begin().await?;
+        let mut is_beside_rebuild = !run.options.dry_run;
         if !run.options.dry_run {
-            self.tolerate(self.syncer.resume_rebuild(|key| self.complete(key, mode)).boxed().await)?;
+            let resumed = self.syncer.resume_rebuild(|key| self.complete(key, mode)).boxed().await;
+            self.tolerate(resumed.map(|still_runs| is_beside_rebuild = still_runs))?;
         }
-        let mut tally = self.compare(mode).await?;
+        let mut tally = Tally { is_beside_rebuild, ..self.compare(mode).await? };
         let compared = Compared {
             has_gaps: tally.has_gaps,
             has_failures: tally.failed > 0,
@@ -261,7 +266,7 @@ impl Bucket {
         progress.save_recent().await?;
         progress.save().await?;
         // A held overwrite is not among the held deletes, so later settings must not count for the object that it spares.
-        let reached = if tally.failed > 0 || tally.losses.grave > 0 {
+        let reached = if tally.failed > 0 || tally.losses.grave > 0 || tally.is_beside_rebuild {
             return Ok(());
         } else if tally.losses.all > 0 || run.options.follows {
             Reached::Deletes
@@ -533,13 +538,15 @@ impl Bucket {
             // This comparison covers both.
             self.retries.lock().clear();
             self.interval_ended.notified().now_or_never();
+            let mut is_complete = false;
             let compared = async {
                 let tally = self.round(std::mem::replace(&mut mode, Mode::Copy)).await?;
                 mode = tally.next_mode();
-                Ok(tally.failed == 0 && !tally.is_held)
+                is_complete = !tally.is_beside_rebuild;
+                Ok(is_complete && tally.failed == 0 && !tally.is_held)
             };
             let compared: Result<bool> = compared.await;
-            self.pending.lock().on_compared(compared.is_ok());
+            self.pending.lock().on_compared(is_complete);
             pause = match compared {
                 Ok(true) if self.syncer.late_writes.has_fenced_another() => PAUSE_BESIDE_ANOTHER,
                 Ok(true) => PAUSE_MIN,
@@ -585,7 +592,7 @@ fn is_synced(outcome: &Result<Outcome>) -> bool {
 
 impl Tally {
     fn is_done(&self) -> bool {
-        self.differed + self.failed + self.unread + self.losses.all == 0
+        self.differed + self.failed + self.unread + self.losses.all == 0 && !self.is_beside_rebuild
     }
 
     fn next_mode(&self) -> Mode {

@@ -6,22 +6,21 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::fmt;
-use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
+use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use holdfast_core::mirror::Step;
 use tokio::sync::{Mutex, oneshot};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
 use crate::key::Syncer;
 use crate::late_writes::{LateWrites, Permit};
-use crate::ledger::{Ledger, Rebuilding};
+use crate::ledger::{Ledger, Rebuilding, Standing};
 use crate::run::{Pair, Run, survey_target};
 use crate::sides::Sides;
 use crate::spool::{Spool, SpoolWriter};
@@ -30,6 +29,8 @@ use crate::store::{Name, Place};
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
 /// A rebuild without a heartbeat for this long was interrupted.
 pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(12);
+/// For the source's answer while a fenced write waits. It is shorter than that write's timeout.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a promotion that has failed keeps rebuilds from beginning. It outlasts every attempt at its last request.
 const PROMOTION_MS_MAX: u64 = 2 * 60 * 1000;
 /// For what the mirror writes meanwhile, and has written since the nodes last reported their free space.
@@ -103,8 +104,9 @@ impl Syncer {
                 run.observer.on_failure(&error.about(format_args!("{}/{key}", pair.to)).message);
             }
         }));
-        let is_done = receiver.await.expect("the task answers")?;
+        let is_done = receiver.await.expect("the task answers");
         self.progress.on_changing();
+        let is_done = is_done?;
         if is_done {
             let written = steps.iter().filter_map(|step| match *step {
                 Step::Append { from } => sides.source[from].written,
@@ -116,19 +118,21 @@ impl Syncer {
     }
 
     /// Lets `complete` sync the key of an interrupted rebuild, and forgets that rebuild if it answers `true`.
+    /// Answers whether a rebuild still runs, and so may change its key after a listing.
     pub(crate) async fn resume_rebuild<F: Future<Output = Result<bool>>>(
         &self,
         complete: impl FnOnce(String) -> F,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         if !self.run.target.is_cluster() {
-            return Ok(());
+            return Ok(false);
         }
         let ledger = Ledger { store: &*self.run.target, bucket: &self.pair.to };
-        let Rebuilding { key: Some(key), heartbeats, .. } = ledger.read().await? else { return Ok(()) };
+        let Rebuilding { key: Some(key), heartbeats, .. } = ledger.read().await? else { return Ok(false) };
         let is_abandoned = |record: &Rebuilding| record.key.is_some() && record.heartbeats == heartbeats;
         sleep(ABANDONED_AFTER).await;
-        if !is_abandoned(&ledger.read().await?) {
-            return Ok(());
+        let record = ledger.read().await?;
+        if !is_abandoned(&record) {
+            return Ok(record.key.is_some());
         }
         // It may have been another mirror's, which has ended after this comparison began.
         self.late_writes.fence().await?;
@@ -140,7 +144,7 @@ impl Syncer {
             };
             ledger.update(forget).await?;
         }
-        Ok(())
+        Ok(false)
     }
 
     async fn prepare_rebuild(
@@ -231,34 +235,44 @@ impl Rebuild {
         Ok(is_done)
     }
 
-    /// Another mirror's fence must not stop the writes halfway. So the source is checked only afterwards, while the record still
-    /// tells a promotion of the key.
+    /// After another mirror's fence, the writes end if the key has changed at the source. If the source does not answer, the spool
+    /// may hold the only copy of a purged version. So they go on, and the rebuild stays recorded unless the source confirms it later.
     async fn write_checked(&mut self) -> Result<bool> {
         let permit = self.permit.clone();
-        let was_fenced = AtomicBool::new(false);
-        let on_fenced = || {
-            was_fenced.store(true, Ordering::Relaxed);
-            ready(Ok(()))
+        let run = self.run.clone();
+        let pair = self.pair.clone();
+        let key = self.key.clone();
+        let source = std::mem::take(&mut self.source);
+        let check_source = || Sides::check_source(&run, &pair, &key, &source).boxed();
+        let is_unconfirmed = AtomicBool::new(false);
+        let has_written = AtomicBool::new(false);
+        let recheck = || async {
+            if !has_written.load(Ordering::Relaxed) {
+                return check_source().await;
+            }
+            match timeout(RECHECK_TIMEOUT, check_source()).await {
+                Ok(Err(error)) if error.kind == Kind::Changed => return Err(error),
+                checked => is_unconfirmed.store(!matches!(checked, Ok(Ok(()))), Ordering::Relaxed),
+            }
+            Ok(())
         };
         let is_done = permit
-            .during(self.write().map_err(Error::at_target), on_fenced)
+            .during(self.write(&has_written).map_err(Error::at_target), recheck)
             .await
             .map_err(|error| error.about("the target may lack some of its versions until the next pass"))?;
-        if is_done
-            && was_fenced.load(Ordering::Relaxed)
-            && let Err(error) = Sides::check_source(&self.run, &self.pair, &self.key, &self.source).await
+        if is_unconfirmed.load(Ordering::Relaxed)
+            && let Err(error) = check_source().await
         {
-            // The other mirror may have removed the record since the last heartbeat.
-            let ledger = Ledger { store: &*self.run.target, bucket: &self.pair.to };
-            ledger.update(|record| beat(record, &self.key)).await?;
-            // Only a comparison completes a recorded rebuild, so the key must fail instead of being tried again.
-            let outdated = error.about("its rebuilt history may be outdated until the next pass");
-            return Err(Kind::Unavailable.because(outdated.message));
+            // The other mirror may have removed the record since the last heartbeat. The standing makes a follower compare.
+            let ledger = Ledger { store: &*run.target, bucket: &pair.to };
+            ledger.update(|record| beat(record, &key)).await?;
+            ledger.update(|standing: &mut Standing| standing.saves += 1).await?;
+            return Err(error.about("its rebuilt history may be outdated until the next pass"));
         }
         Ok(is_done)
     }
 
-    async fn write(&mut self) -> Result<bool> {
+    async fn write(&mut self, has_written: &AtomicBool) -> Result<bool> {
         let name = (&*self.pair.to, &*self.key);
         let target = &self.run.target;
         // `None` after a removal, which may have changed the key's current version.
@@ -268,6 +282,7 @@ impl Rebuild {
             let (item, pieces) = match write {
                 Write::Remove(copy) => {
                     target.remove(name, &copy, self.permit.stamp()).await?;
+                    has_written.store(true, Ordering::Relaxed);
                     continue;
                 }
                 Write::Append { item, pieces } => (item, pieces),
