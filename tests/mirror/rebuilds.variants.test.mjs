@@ -56,6 +56,18 @@ async function repair(t, moreVersions) {
   return { source: a, target: b, mirror, flags: [] };
 }
 
+/** A rebuild whose last upload is held up, while the source purges that version. */
+async function outdatedRebuild(t) {
+  const { source, target, mirror, flags } = await failback(t);
+  const name = { Bucket: "kept", Key: "key" };
+  const { VersionId } = await source.s3.putObject({ ...name, Body: "purged later ".repeat(200_000) });
+  const link = await stallingAt(target, /purged later/);
+  const pass = new Mirror(source.scope, source, altered(link.side, { token_file: "a/admin.key" })).spawn(...flags);
+  await within(300_000, "the upload is held up", link.stalled);
+  await source.s3.deleteObject({ ...name, VersionId });
+  return { source, target, mirror, link, pass };
+}
+
 /** With the target's own versions, which show any rewrite. */
 const listing = (site) => site.cli.run("versions", "list", "-r", "kept/", "--json");
 
@@ -145,14 +157,8 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
   });
 
-  test("counts towards another mirror's lag, and brings back no version that the source has purged meanwhile", async (t) => {
-    const { source, target, mirror, flags } = await failback(t);
-    const name = { Bucket: "kept", Key: "key" };
-    const { VersionId } = await source.s3.putObject({ ...name, Body: "purged later ".repeat(200_000) });
-    const link = await stallingAt(target, /purged later/);
-    const pass = new Mirror(source.scope, source, altered(link.side, { token_file: "a/admin.key" })).spawn(...flags);
-    await within(300_000, "the upload is held up", link.stalled);
-    await source.s3.deleteObject({ ...name, VersionId });
+  test("counts towards another mirror's lag until it has ended", async (t) => {
+    const { source, target, mirror, link, pass } = await outdatedRebuild(t);
     const follower = await mirror.follow();
     const lag = () => follower.metric("lag_seconds", "kept");
     await follower.until("it has listed the key", () => /^[1-9]\d* keys compared/m.test(follower.stderr));
@@ -160,10 +166,23 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
 
     link.resume();
     await within(300_000, pass.name, pass.exited);
-    assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
     await follower.until("the lag ends", async () => (await lag()) === 0);
+    assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
     await follower.stop();
     assert.doesNotMatch(await mirror.exits(0, "--promote"), /rebuilding/);
+  });
+
+  test("ends once another pass has taken it for interrupted, even without the source", async (t) => {
+    const { source, target, mirror, link, pass } = await outdatedRebuild(t);
+    pass.kill("SIGSTOP");
+    await mirror.exits(0);
+    const expected = await history(source, "kept");
+    await source.stop("SIGKILL");
+
+    link.resume();
+    pass.kill("SIGCONT");
+    await within(300_000, pass.name, pass.exited);
+    assert.deepEqual(await history(target, "kept"), expected);
   });
 
   test("is finished without the source before a promotion, even one with --accept-loss", async (t) => {

@@ -166,8 +166,8 @@ impl Bucket {
             let foreign_saves = self.syncer.progress.known_foreign_saves();
             let tally = self.round(mode).await?;
             mode = tally.next_mode();
-            was_disturbed =
-                tally.is_beside_rebuild || tally.is_done() && self.has_another_written(foreign_saves).await?;
+            was_disturbed = tally.has_found_nothing()
+                && (tally.is_beside_rebuild || self.has_another_written(foreign_saves).await?);
             if was_disturbed {
                 continue;
             }
@@ -218,7 +218,7 @@ impl Bucket {
         let mut is_beside_rebuild = !run.options.dry_run;
         if !run.options.dry_run {
             let resumed = self.syncer.resume_rebuild(|key| self.complete(key, mode)).boxed().await;
-            self.tolerate(resumed.map(|still_runs| is_beside_rebuild = still_runs))?;
+            self.tolerate(resumed.map(|is_recorded| is_beside_rebuild = is_recorded))?;
         }
         let mut tally = Tally { is_beside_rebuild, ..self.compare(mode).await? };
         let compared = Compared {
@@ -591,8 +591,12 @@ fn is_synced(outcome: &Result<Outcome>) -> bool {
 }
 
 impl Tally {
+    fn has_found_nothing(&self) -> bool {
+        self.differed + self.failed + self.unread + self.losses.all == 0
+    }
+
     fn is_done(&self) -> bool {
-        self.differed + self.failed + self.unread + self.losses.all == 0 && !self.is_beside_rebuild
+        self.has_found_nothing() && !self.is_beside_rebuild
     }
 
     fn next_mode(&self) -> Mode {

@@ -104,6 +104,8 @@ pub(crate) struct Rebuilding {
     pub(crate) key: Option<String>,
     /// Rises while a mirror works on that key.
     pub(crate) heartbeats: u64,
+    /// Names the rebuild that has been recorded without a gap since it began. 0: there was a gap.
+    pub(crate) id: u64,
     /// When a promotion was about to fence the mirror, by the target's clock.
     pub(crate) promoting_unix_ms: Option<u64>,
 }

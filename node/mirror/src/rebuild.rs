@@ -13,14 +13,14 @@ use std::time::Duration;
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use holdfast_core::mirror::Step;
 use tokio::sync::{Mutex, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
 use crate::key::Syncer;
 use crate::late_writes::{LateWrites, Permit};
-use crate::ledger::{Ledger, Rebuilding, Standing};
+use crate::ledger::{Ledger, Rebuilding};
 use crate::run::{Pair, Run, survey_target};
 use crate::sides::Sides;
 use crate::spool::{Spool, SpoolWriter};
@@ -29,8 +29,6 @@ use crate::store::{Name, Place};
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
 /// A rebuild without a heartbeat for this long was interrupted.
 pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(12);
-/// For the source's answer while a fenced write waits. It is shorter than that write's timeout.
-const RECHECK_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a promotion that has failed keeps rebuilds from beginning. It outlasts every attempt at its last request.
 const PROMOTION_MS_MAX: u64 = 2 * 60 * 1000;
 /// For what the mirror writes meanwhile, and has written since the nodes last reported their free space.
@@ -118,7 +116,7 @@ impl Syncer {
     }
 
     /// Lets `complete` sync the key of an interrupted rebuild, and forgets that rebuild if it answers `true`.
-    /// Answers whether a rebuild still runs, and so may change its key after a listing.
+    /// Answers whether a rebuild is still recorded, and so may change its key after a listing.
     pub(crate) async fn resume_rebuild<F: Future<Output = Result<bool>>>(
         &self,
         complete: impl FnOnce(String) -> F,
@@ -136,15 +134,15 @@ impl Syncer {
         }
         // It may have been another mirror's, which has ended after this comparison began.
         self.late_writes.fence().await?;
-        if complete(key).await? {
-            let forget = |record: &mut Rebuilding| {
-                if is_abandoned(record) {
-                    record.key = None;
-                }
-            };
-            ledger.update(forget).await?;
+        if !complete(key).await? {
+            return Ok(true);
         }
-        Ok(false)
+        let forget = |record: &mut Rebuilding| {
+            if is_abandoned(record) {
+                record.key = None;
+            }
+        };
+        Ok(ledger.update(forget).await?.key.is_some())
     }
 
     async fn prepare_rebuild(
@@ -223,53 +221,48 @@ impl Rebuild {
         if ledger.read::<Rebuilding>().await?.key.as_ref() == Some(&key) {
             self.late_writes.fence().await?;
         }
-        record_begun(&run, (&bucket, &key)).await?;
-        let is_done = tokio::select! {
+        let id = record_begun(&run, (&bucket, &key)).await?;
+        let written = tokio::select! {
             biased;
-            written = self.write_checked() => written?,
+            written = self.write_while_recorded(id) => written,
             never = send_heartbeats(ledger, &key) => match never {},
         };
+        let is_done = written
+            .map_err(|error| error.about("the target may lack some of its versions until the next pass"))?;
         if is_done {
-            ledger.update(|record: &mut Rebuilding| drop(record.key.take_if(|own| *own == key))).await?;
+            // Another mirror may have begun its own rebuild of the key since the last write.
+            let end = |record: &mut Rebuilding| {
+                if record.key.as_ref() == Some(&key) && [id, 0].contains(&record.id) {
+                    record.key = None;
+                }
+            };
+            ledger.update(end).await?;
         }
         Ok(is_done)
     }
 
-    /// After another mirror's fence, the writes end if the key has changed at the source. If the source does not answer, the spool
-    /// may hold the only copy of a purged version. So they go on, and the rebuild stays recorded unless the source confirms it later.
-    async fn write_checked(&mut self) -> Result<bool> {
+    /// Another mirror's fence does not stop writes that have begun, because the spool may hold the only copy of a purged version.
+    /// That mirror takes nothing for synced while the record is there, so they end once it is no longer this rebuild's.
+    async fn write_while_recorded(&mut self, id: u64) -> Result<bool> {
         let permit = self.permit.clone();
         let run = self.run.clone();
         let pair = self.pair.clone();
         let key = self.key.clone();
         let source = std::mem::take(&mut self.source);
-        let check_source = || Sides::check_source(&run, &pair, &key, &source).boxed();
-        let is_unconfirmed = AtomicBool::new(false);
         let has_written = AtomicBool::new(false);
+        let is_own = |record: &Rebuilding| record.key.is_some() && record.id == id;
         let recheck = || async {
-            if !has_written.load(Ordering::Relaxed) {
-                return check_source().await;
+            // As a heartbeat, so that the other mirror cannot remove the record afterwards without another fence.
+            let claim = |record: &mut Rebuilding| record.heartbeats += u64::from(is_own(record));
+            if !is_own(&Ledger { store: &*run.target, bucket: &pair.to }.update(claim).await?) {
+                return Err(Kind::Changed.because("another mirror has taken over its rebuild"));
             }
-            match timeout(RECHECK_TIMEOUT, check_source()).await {
-                Ok(Err(error)) if error.kind == Kind::Changed => return Err(error),
-                checked => is_unconfirmed.store(!matches!(checked, Ok(Ok(()))), Ordering::Relaxed),
+            if has_written.load(Ordering::Relaxed) {
+                return Ok(());
             }
-            Ok(())
+            Sides::check_source(&run, &pair, &key, &source).boxed().await
         };
-        let is_done = permit
-            .during(self.write(&has_written).map_err(Error::at_target), recheck)
-            .await
-            .map_err(|error| error.about("the target may lack some of its versions until the next pass"))?;
-        if is_unconfirmed.load(Ordering::Relaxed)
-            && let Err(error) = check_source().await
-        {
-            // The other mirror may have removed the record since the last heartbeat. The standing makes a follower compare.
-            let ledger = Ledger { store: &*run.target, bucket: &pair.to };
-            ledger.update(|record| beat(record, &key)).await?;
-            ledger.update(|standing: &mut Standing| standing.saves += 1).await?;
-            return Err(error.about("its rebuilt history may be outdated until the next pass"));
-        }
-        Ok(is_done)
+        permit.during(self.write(&has_written).map_err(Error::at_target), recheck).await
     }
 
     async fn write(&mut self, has_written: &AtomicBool) -> Result<bool> {
@@ -307,8 +300,8 @@ impl Rebuild {
     }
 }
 
-/// Errors if a promotion has begun, or if another key is unfinished: what has interrupted that one may last.
-async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
+/// Answers the rebuild's id. Errors if a promotion has begun, or if another key is unfinished: what has interrupted that one may last.
+async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<u64> {
     let now_unix_ms = survey_target(&*run.target, String::new()).await?.now_unix_ms;
     let obstacle = |record: &Rebuilding| {
         if record.promoting_unix_ms.is_some_and(|began| now_unix_ms < began + PROMOTION_MS_MAX) {
@@ -323,11 +316,13 @@ async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<()> {
     let begin = |record: &mut Rebuilding| {
         if obstacle(record).is_none() {
             beat(record, key);
+            record.id = record.heartbeats;
         }
     };
-    match obstacle(&Ledger { store: &*run.target, bucket }.update(begin).await?) {
+    let record = Ledger { store: &*run.target, bucket }.update(begin).await?;
+    match obstacle(&record) {
         Some(why) => Err(Kind::Invalid.because(format!("its history must be rebuilt, and {why}"))),
-        None => Ok(()),
+        None => Ok(record.id),
     }
 }
 
@@ -341,7 +336,10 @@ async fn send_heartbeats(ledger: Ledger<'_>, key: &str) -> Infallible {
 
 /// Also records the key again, if another mirror has taken a stalled rebuild for an interrupted one.
 fn beat(record: &mut Rebuilding, key: &str) {
-    record.key.get_or_insert_with(|| key.to_owned());
+    if record.key.is_none() {
+        record.key = Some(key.to_owned());
+        record.id = 0;
+    }
     record.heartbeats += 1;
 }
 
