@@ -185,6 +185,28 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     assert.deepEqual(await history(target, "kept"), expected);
   });
 
+  test("is completed by a follower although its key keeps changing", async (t) => {
+    const { source, mirror, pass } = await outdatedRebuild(t);
+    pass.kill("SIGKILL");
+    const follower = await mirror.follow();
+    let hasCaughtUp = false;
+    const writes = (async () => {
+      for (let number = 0; number < 20_000 && !hasCaughtUp; number++) {
+        await source.s3.putObjectTagging({ Bucket: "kept", Key: "key", Tagging: { TagSet: [{ Key: "number", Value: `${number}` }] } });
+      }
+    })();
+    try {
+      await follower.until("it has listed the key", () => /^[1-9]\d* keys compared/m.test(follower.stderr));
+      // Its first comparison has waited 12 seconds for a heartbeat.
+      await follower.until("the lag no longer counts from its start", async () => (await follower.metric("lag_seconds", "kept")) < 12);
+    } finally {
+      hasCaughtUp = true;
+      await writes;
+    }
+    await follower.stop();
+    assert.doesNotMatch(await mirror.exits(0, "--promote"), /rebuilding/);
+  });
+
   test("is finished without the source before a promotion, even one with --accept-loss", async (t) => {
     const { source, target, mirror } = await repair(t, LONG);
     const expected = await history(source, "kept");

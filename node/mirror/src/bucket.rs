@@ -10,7 +10,7 @@ use futures_util::{FutureExt as _, StreamExt as _, stream};
 use holdfast_core::limit::{Limit, Period};
 use holdfast_core::mirror::{Losses, Pending};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, OnceCell};
+use tokio::sync::{Notify, OnceCell, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{Error, Kind, Result};
@@ -53,6 +53,8 @@ pub(crate) struct Bucket {
     pub(crate) syncer: Syncer,
     pending: Mutex<Pending>,
     has_keys: Notify,
+    /// A comparison waits to hear whether the watch's next sync of this key succeeds.
+    awaited: Mutex<Option<(String, oneshot::Sender<bool>)>>,
     /// While there is no watch: since when changes are missed.
     deaf_since_ms: Mutex<Option<u64>>,
     /// Since when the source was unreachable, until the watch is heard again. Its stream may stall far longer than the outage.
@@ -97,6 +99,7 @@ impl Bucket {
             syncer,
             pending: Mutex::default(),
             has_keys: Notify::new(),
+            awaited: Mutex::default(),
             filled: OnceCell::new(),
             retries: Mutex::default(),
             interval_ended: Notify::new(),
@@ -217,7 +220,9 @@ impl Bucket {
         let settings = migration.begin().await?;
         let mut is_beside_rebuild = !run.options.dry_run;
         if !run.options.dry_run {
-            let resumed = self.syncer.resume_rebuild(|key| self.complete(key, mode)).boxed().await;
+            let on_recorded = || self.pending.lock().on_missed(fenced_ms);
+            let resumed =
+                self.syncer.resume_rebuild(on_recorded, |key| self.complete(key, mode)).boxed().await;
             self.tolerate(resumed.map(|is_recorded| is_beside_rebuild = is_recorded))?;
         }
         let mut tally = Tally { is_beside_rebuild, ..self.compare(mode).await? };
@@ -251,12 +256,17 @@ impl Bucket {
 
     /// Syncs one key ahead of a comparison, which meets it again if it fails. Answers whether the target has all its versions.
     async fn complete(&self, key: String, mode: Mode) -> Result<bool> {
-        if !self.pending.lock().begin(&key, self.syncer.run.now_ms()) {
-            return Ok(false);
+        // The watch may keep a busy key forever, so its next sync counts too.
+        let (sender, mut receiver) = oneshot::channel();
+        *self.awaited.lock() = Some((key.clone(), sender));
+        while !self.pending.lock().begin(&key, self.syncer.run.now_ms()) {
+            if let Ok(answer) = timeout(PAUSE_MIN, &mut receiver).await {
+                return Ok(answer == Ok(true));
+            }
         }
         match self.sync(key, None, mode).await {
             Err(error) if error.kind.stops_run() => Err(error),
-            outcome => Ok(matches!(outcome, Ok(Outcome::Equal | Outcome::Differed))),
+            outcome => Ok(is_synced(&outcome)),
         }
     }
 
@@ -423,6 +433,7 @@ impl Bucket {
     /// Syncs a key that the watch has reported. If another mirror may still write what the key held before, the change counts towards
     /// the lag until a comparison has fenced that mirror.
     async fn sync_reported(&self, key: String) -> Result<Outcome> {
+        let awaited = self.awaited.lock().take_if(|(awaited, _)| *awaited == key);
         let fenced_ms = *self.fenced_ms.lock();
         let may_be_undone = self.syncer.late_writes.are_possible().await;
         let outcome = match &may_be_undone {
@@ -437,6 +448,9 @@ impl Bucket {
         }
         pending.on_ended(&key, is_synced(&outcome));
         drop(pending);
+        if let Some((_, sender)) = awaited {
+            sender.send(is_synced(&outcome)).ok();
+        }
         self.on_outcome(&key, outcome)
     }
 

@@ -20,7 +20,7 @@ use crate::error::{Error, Kind, Result};
 use crate::item::Item;
 use crate::key::Syncer;
 use crate::late_writes::{LateWrites, Permit};
-use crate::ledger::{Ledger, Rebuilding};
+use crate::ledger::{Ledger, Rebuilding, Standing};
 use crate::run::{Pair, Run, survey_target};
 use crate::sides::Sides;
 use crate::spool::{Spool, SpoolWriter};
@@ -119,6 +119,7 @@ impl Syncer {
     /// Answers whether a rebuild is still recorded, and so may change its key after a listing.
     pub(crate) async fn resume_rebuild<F: Future<Output = Result<bool>>>(
         &self,
+        on_recorded: impl FnOnce(),
         complete: impl FnOnce(String) -> F,
     ) -> Result<bool> {
         if !self.run.target.is_cluster() {
@@ -126,6 +127,7 @@ impl Syncer {
         }
         let ledger = Ledger { store: &*self.run.target, bucket: &self.pair.to };
         let Rebuilding { key: Some(key), heartbeats, .. } = ledger.read().await? else { return Ok(false) };
+        on_recorded();
         let is_abandoned = |record: &Rebuilding| record.key.is_some() && record.heartbeats == heartbeats;
         sleep(ABANDONED_AFTER).await;
         let record = ledger.read().await?;
@@ -252,9 +254,12 @@ impl Rebuild {
         let has_written = AtomicBool::new(false);
         let is_own = |record: &Rebuilding| record.key.is_some() && record.id == id;
         let recheck = || async {
+            let ledger = Ledger { store: &*run.target, bucket: &pair.to };
+            // This makes the other mirror compare again, and so look at the record.
+            ledger.update(|standing: &mut Standing| standing.saves += 1).await?;
             // As a heartbeat, so that the other mirror cannot remove the record afterwards without another fence.
             let claim = |record: &mut Rebuilding| record.heartbeats += u64::from(is_own(record));
-            if !is_own(&Ledger { store: &*run.target, bucket: &pair.to }.update(claim).await?) {
+            if !is_own(&ledger.update(claim).await?) {
                 return Err(Kind::Changed.because("another mirror has taken over its rebuild"));
             }
             if has_written.load(Ordering::Relaxed) {
