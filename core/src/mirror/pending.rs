@@ -12,7 +12,7 @@ const KEYS_MAX: Limit = Limit::new("keys that wait for a mirror", 20_000, 2);
 /// Each time is when the oldest unsynced change may have happened, in milliseconds since the mirror's start.
 #[derive(Debug, Default)]
 pub struct Pending {
-    waiting: BTreeSet<String>,
+    waiting: BTreeMap<String, u64>,
     /// The same keys, oldest first.
     queue: BTreeSet<(u64, String)>,
     busy: BTreeMap<String, u64>,
@@ -25,10 +25,13 @@ impl Pending {
     /// The key has changed.
     pub fn on_changed(&mut self, key: String, at_ms: u64) {
         if self.waiting.len() >= KEYS_MAX.get() {
-            self.on_missed(at_ms);
-        } else if self.waiting.insert(key.clone()) {
-            self.queue.insert((at_ms, key));
+            return self.on_missed(at_ms);
         }
+        // A comparison can find a change that is older than the one that the watch has reported.
+        let oldest_ms = self.waiting.entry(key.clone()).or_insert(at_ms);
+        self.queue.remove(&(*oldest_ms, key.clone()));
+        *oldest_ms = at_ms.min(*oldest_ms);
+        self.queue.insert((*oldest_ms, key));
     }
 
     /// Any key may have changed since then.
@@ -89,6 +92,23 @@ impl Pending {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_older_change_of_a_waiting_key_counts_from_its_own_time() {
+        let mut pending = Pending::default();
+        pending.on_missed(1);
+        pending.on_comparing();
+        pending.on_changed("a".into(), 2);
+        pending.begin_next();
+        pending.on_changed("a".into(), 3);
+        assert!(!pending.begin("a", 4));
+        pending.on_compared(true);
+        pending.on_ended("a", true);
+        assert_eq!(pending.oldest_ms(), Some(1));
+        assert_eq!(pending.begin_next().as_deref(), Some("a"));
+        pending.on_ended("a", true);
+        assert_eq!((pending.begin_next(), pending.oldest_ms()), (None, None));
+    }
 
     #[test]
     fn a_change_counts_until_it_is_applied_whoever_does_that() {
