@@ -207,6 +207,22 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     assert.doesNotMatch(await mirror.exits(0, "--promote"), /rebuilding/);
   });
 
+  test("is begun although the source keeps replacing the key's null version", async (t) => {
+    const { a: target, b: source, mirror } = await start(t);
+    await mirror.exits(0, "--promote");
+    const setVersioning = (Status) => source.s3.putBucketVersioning({ Bucket: "kept", VersioningConfiguration: { Status } });
+    // A purged version has used the number up, and nothing in the target's listing shows that.
+    const name = { Bucket: "kept", Key: "key" };
+    await target.s3.deleteObject({ ...name, VersionId: (await target.s3.putObject({ ...name, Body: "purged" })).VersionId });
+    const { VersionId } = await source.s3.putObject({ ...name, Body: randomBytes(2 * MIB) });
+    await setVersioning("Suspended");
+    const pass = reversed(target, source).spawn("--overwrite");
+    for (let number = 0; number < 20_000 && pass.status === undefined; number++) await source.put(KEY, `null ${number}`);
+    await within(300_000, pass.name, pass.exited);
+    const { Versions } = await target.s3.listObjectVersions({ Bucket: "kept" });
+    assert(Versions.some((version) => version.VersionId === VersionId), pass.stderr);
+  });
+
   test("is finished without the source before a promotion, even one with --accept-loss", async (t) => {
     const { source, target, mirror } = await repair(t, LONG);
     const expected = await history(source, "kept");

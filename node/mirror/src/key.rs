@@ -117,8 +117,12 @@ impl Syncer {
             {
                 self.migration.on_archived(key, is_current);
             }
-            // Nothing has changed that explains the refusals, so the key has used the version's number up.
-            stuck = if refused.take().as_ref() == Some(&sides) { stuck + 1 } else { 0 };
+            // Nothing at the target explains the refusals, so the key has used the version's number up.
+            stuck = if refused.take().is_some_and(|earlier| sides.is_stuck_since(&earlier)) {
+                stuck + 1
+            } else {
+                0
+            };
             let is_readable = sides.source.iter().all(|item| !item.is_hidden && !item.is_archived);
             let rebuilds = stuck >= 2 && self.run.target.is_cluster() && is_readable;
             let steps = sides.steps(if rebuilds { Removals::Rebuild } else { Removals::AsNeeded });

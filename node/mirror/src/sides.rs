@@ -14,7 +14,6 @@ use crate::run::{Pair, Run, Skip, unix_ms};
 use crate::store::Listing;
 
 /// A key's versions, oldest first.
-#[derive(PartialEq)]
 pub(crate) struct Sides {
     pub(crate) source: Vec<Item>,
     pub(crate) target: Vec<Item>,
@@ -164,6 +163,17 @@ impl Sides {
     /// Whether the listings suffice. If they are outdated, the read or the write of this one object fails.
     pub(crate) fn is_new_object(&self) -> bool {
         self.target.is_empty() && matches!(&self.source[..], [only] if !only.is_marker() && !only.is_archived)
+    }
+
+    /// Whether the target is no closer to the source than in an `earlier` read. The source may change all the time, and so may the
+    /// target's null version and the attributes of its other versions.
+    pub(crate) fn is_stuck_since(&self, earlier: &Self) -> bool {
+        let has_same_ids = self.target.iter().map(Item::id).eq(earlier.target.iter().map(Item::id));
+        let is_lacking = |item: &Item| {
+            matches!(item.id, Some(VersionId::Numbered { .. }))
+                && self.target.iter().all(|copy| copy.id != item.id)
+        };
+        self.target == earlier.target || has_same_ids && self.source.iter().any(is_lacking)
     }
 
     /// Whether the source's current object is an older write than this version of the target.
