@@ -367,7 +367,7 @@ impl Bucket {
                 let known = foreign_saves;
                 let read = progress.read_foreign_saves().await;
                 self.tolerate(read.map(|count| foreign_saves = count))?;
-                // The other mirror may have left a rebuild unfinished, or be of a release without epochs.
+                // The other mirror may have left a rebuild unfinished.
                 if foreign_saves > known && run.target.is_cluster() {
                     self.pending.lock().on_missed(run.now_ms());
                 }
