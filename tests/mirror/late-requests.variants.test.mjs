@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Link } from "../harness/link.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { within } from "../harness/wait.mjs";
 import { altered, anonymousStatus, history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
@@ -225,4 +226,25 @@ test("two followers do not fence each other for every key", async (t) => {
   const periods = 1 + Math.ceil((performance.now() - began) / 5000);
   assert(raises >= 2 && raises <= 6 * periods, `${raises} fences in ${periods} periods`);
   for (const follower of followers) await follower.until("the lag ends", async () => (await follower.metric("lag_seconds", "kept")) === 0);
+});
+
+test("a follower removes an object that was deleted during its upload, although its watch missed that", async (t) => {
+  const { a, b } = await start(t);
+  await a.put("plain/stays", "x");
+  const toSource = await Link.open(a.scope, a.port);
+  const toTarget = await stallingAt(b, /a body that arrives late/);
+  const follower = await new Mirror(a.scope, altered(a, { url: toSource.url, endpoints_only: true }), toTarget.side).follow();
+  const hasCaughtUp = async () => (await follower.metric("lag_seconds", "plain")) === 0;
+  await follower.until("it has caught up", hasCaughtUp);
+  await a.put("plain/key", "a body that arrives late ".repeat(50_000));
+  await within(300_000, "the upload is held up", toTarget.stalled);
+  toSource.disconnect();
+  await a.object("DELETE", "plain/key");
+  await a.put("plain/unwatched", "x");
+  toSource.reconnect();
+  await follower.until("a comparison has listed the bucket", async () => (await b.object("GET", "plain/unwatched")).status === 200);
+
+  toTarget.resume();
+  await follower.until("it has caught up again", hasCaughtUp);
+  assert.equal((await b.object("GET", "plain/key")).status, 404);
 });

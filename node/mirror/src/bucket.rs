@@ -63,6 +63,8 @@ pub(crate) struct Bucket {
     began_ms: u64,
     /// When the last message of the watch came.
     heard_ms: Mutex<u64>,
+    /// How many comparisons of a follower have begun.
+    comparisons: Mutex<u64>,
     /// When the last comparison began to fence late writes.
     fenced_ms: Mutex<u64>,
     compare_at: Mutex<Instant>,
@@ -108,6 +110,7 @@ impl Bucket {
             outage_since_ms: Mutex::default(),
             began_ms: now_ms,
             heard_ms: Mutex::default(),
+            comparisons: Mutex::default(),
             fenced_ms: Mutex::default(),
             compare_at: (Instant::now() + SETTLED_AFTER).into(),
         }
@@ -434,6 +437,8 @@ impl Bucket {
     /// the lag until a comparison has fenced that mirror.
     async fn sync_reported(&self, key: String) -> Result<Outcome> {
         let awaited = self.awaited.lock().take_if(|(awaited, _)| *awaited == key);
+        let began_ms = self.syncer.run.now_ms();
+        let comparisons = *self.comparisons.lock();
         let fenced_ms = *self.fenced_ms.lock();
         let may_be_undone = self.syncer.late_writes.are_possible().await;
         let outcome = match &may_be_undone {
@@ -445,6 +450,10 @@ impl Bucket {
             // The key is still among the pending ones. No write undoes a change from before the last fence.
             let since_ms = pending.oldest_ms().unwrap_or_default().max(fenced_ms);
             pending.on_missed(since_ms);
+        }
+        // The watch may have missed a change since the read. A comparison that lists the key before this write finds it equal.
+        if *self.comparisons.lock() != comparisons {
+            pending.on_changed(key.clone(), began_ms);
         }
         pending.on_ended(&key, is_synced(&outcome));
         drop(pending);
@@ -549,6 +558,7 @@ impl Bucket {
                 continue;
             }
             self.pending.lock().on_comparing();
+            *self.comparisons.lock() += 1;
             // This comparison covers both.
             self.retries.lock().clear();
             self.interval_ended.notified().now_or_never();
