@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Link } from "../harness/link.mjs";
 import { Scope } from "../harness/scope.mjs";
-import { within } from "../harness/wait.mjs";
+import { until, within } from "../harness/wait.mjs";
 import { altered, anonymousStatus, history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 import { EDIT, PURGE, stallingAt } from "./stalling.mjs";
 
@@ -242,7 +242,8 @@ test("a follower removes an object that was deleted during its upload, although 
   await a.object("DELETE", "plain/key");
   await a.put("plain/unwatched", "x");
   toSource.reconnect();
-  await follower.until("a comparison has listed the bucket", async () => (await b.object("GET", "plain/unwatched")).status === 200);
+  // The mirror must first give up the connection that is held up, which takes over a minute.
+  await until("a comparison has listed the bucket", async () => (await b.object("GET", "plain/unwatched")).status === 200, 300_000);
 
   toTarget.resume();
   await follower.until("it has caught up again", hasCaughtUp);
