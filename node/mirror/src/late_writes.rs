@@ -56,13 +56,13 @@ impl LateWrites {
     /// before it.
     pub(crate) async fn fence(&self) -> Result<()> {
         let raises = |tenure: Tenure, fence| {
-            self.has_fenced_another.store(has_begun(tenure) && !tenure.is_alone(fence), Ordering::Relaxed);
+            self.has_fenced_another.store(has_another_joined(tenure, fence), Ordering::Relaxed);
             true
         };
         self.raise_if(raises).await
     }
 
-    /// The same for other mirrors only, at the cost of one read if there are none.
+    /// Fences only other mirrors, at the cost of one read if there are none.
     pub(crate) async fn fence_other_mirrors(&self) -> Result<()> {
         self.raise_if(|tenure, fence| !tenure.is_alone(fence)).await
     }
@@ -75,7 +75,7 @@ impl LateWrites {
     /// Whether another mirror may still write what it has read before this call. Concurrent calls share their requests.
     pub(crate) async fn are_possible(&self) -> Result<bool> {
         let raises = |tenure: Tenure, fence| {
-            self.are_possible.store(has_begun(tenure) && !tenure.is_alone(fence), Ordering::Relaxed);
+            self.are_possible.store(has_another_joined(tenure, fence), Ordering::Relaxed);
             !has_begun(tenure)
         };
         self.checks.join(self.raise_if(raises)).await?;
@@ -96,7 +96,12 @@ impl LateWrites {
             return Ok(());
         }
         let mut in_force = self.in_force.lock().await;
-        if self.update(|old| raises(*self.tenure.lock(), old).then(|| old.raised(unix_ms()))).await? {
+        let raise = |old: Fence| {
+            let tenure = *self.tenure.lock();
+            raises(tenure, old).then(|| old.raised(unix_ms()))
+        };
+        let has_raised = self.update(raise).await?;
+        if has_raised {
             *in_force = Instant::now() + Duration::from_millis(Epoch::CACHED_MS);
         }
         let wait = sleep_until(*in_force);
@@ -136,6 +141,11 @@ impl LateWrites {
 
 fn has_begun(tenure: Tenure) -> bool {
     tenure.latest() != Epoch::default()
+}
+
+/// Whether another mirror has taken an epoch since this run's.
+fn has_another_joined(tenure: Tenure, fence: Fence) -> bool {
+    has_begun(tenure) && !tenure.is_alone(fence)
 }
 
 impl Permit {
