@@ -1,4 +1,4 @@
-//! Finds the keys of one bucket that may differ: by merging both listings, and by watching the source.
+//! Syncs the keys of one bucket that may differ: those that a merge of both listings finds, and those that its [`Watch`] reports.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -8,9 +8,8 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use holdfast_core::limit::{Limit, Period};
-use holdfast_core::mirror::{Losses, Pending};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, OnceCell, oneshot};
+use tokio::sync::{OnceCell, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{Error, Kind, Result};
@@ -21,17 +20,13 @@ use crate::progress::{Reached, Sample};
 use crate::report::Counts;
 use crate::sharing::ROW;
 use crate::sides::Sides;
+use crate::tally::{RebuildRecord, Tally};
+use crate::watch::{UNNOTICED_MS_MAX, Watch};
 
 /// Keys in flight, for a comparison and for the watch each. So many outages in a row end a comparison.
 const KEYS_MAX: usize = 128;
 /// One copies, one deletes, one verifies, and one is spare.
 const ROUNDS_MAX: usize = 4;
-/// A node sends a heartbeat every 10 s. After this silence it may hang, although the other nodes answer.
-const OVERDUE_MS: u64 = 10_000 + UNNOTICED_MS_MAX;
-/// After this silence the watch is opened again.
-const SILENT_MAX: Duration = Duration::from_secs(25);
-/// A node notices within this time that it no longer hears of changes.
-pub(crate) const UNNOTICED_MS_MAX: u64 = 3000;
 /// By then, the requests of a killed predecessor have ended, and so have the own ones that timed out.
 const SETTLED_AFTER: Duration = Duration::from_secs(120);
 const COMPARE_EVERY: Period = Period::of_seconds("comparison of a mirror", 86_400, 60);
@@ -51,66 +46,27 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 pub(crate) struct Bucket {
     pub(crate) syncer: Syncer,
-    pending: Mutex<Pending>,
-    has_keys: Notify,
+    pub(crate) watch: Watch,
     /// A comparison waits to hear whether the watch's next sync of this key succeeds.
     awaited: Mutex<Option<(String, oneshot::Sender<bool>)>>,
-    /// While there is no watch: since when changes are missed.
-    deaf_since_ms: Mutex<Option<u64>>,
-    /// Since when the source was unreachable, until the watch is heard again. Its stream may stall far longer than the outage.
-    outage_since_ms: Mutex<Option<u64>>,
-    /// When this run took the bucket on.
-    began_ms: u64,
-    /// When the last message of the watch came.
-    heard_ms: Mutex<u64>,
-    /// How many comparisons of a follower have begun.
-    comparisons: Mutex<u64>,
     /// When the last comparison began to fence late writes.
     fenced_ms: Mutex<u64>,
     compare_at: Mutex<Instant>,
     last_differed: Mutex<String>,
     filled: OnceCell<()>,
-    /// For a source that cannot be watched: its keys that have failed, and the end of the interval between two listings.
+    /// For a source that cannot be watched: its keys that have failed.
     retries: Mutex<BTreeSet<String>>,
-    interval_ended: Notify,
-}
-
-/// What one comparison has found.
-#[derive(Default)]
-pub(crate) struct Tally {
-    differed: u64,
-    kept: u64,
-    pub(crate) failed: u64,
-    /// Settings of an S3 source that could not be read.
-    unread: u64,
-    /// Some key has failed because a side did not answer.
-    has_gaps: bool,
-    /// A rebuild may have changed its key after the listing, so the comparison proves nothing.
-    is_beside_rebuild: bool,
-    /// The losses that it has not made.
-    losses: Losses,
-    /// The guard has decided against them.
-    is_held: bool,
-    target_versions: u64,
 }
 
 impl Bucket {
     pub(crate) fn new(syncer: Syncer) -> Self {
-        let now_ms = syncer.run.now_ms();
         Self {
+            watch: Watch::new(syncer.run.clone()),
             syncer,
-            pending: Mutex::default(),
-            has_keys: Notify::new(),
             awaited: Mutex::default(),
             filled: OnceCell::new(),
             retries: Mutex::default(),
-            interval_ended: Notify::new(),
             last_differed: Mutex::default(),
-            deaf_since_ms: Some(now_ms).into(),
-            outage_since_ms: Mutex::default(),
-            began_ms: now_ms,
-            heard_ms: Mutex::default(),
-            comparisons: Mutex::default(),
             fenced_ms: Mutex::default(),
             compare_at: (Instant::now() + SETTLED_AFTER).into(),
         }
@@ -118,34 +74,8 @@ impl Bucket {
 
     /// `unheard_ms`: since when the source has not answered.
     pub(crate) fn counts(&self, unheard_ms: Option<u64>) -> Counts {
-        let mut pending_ms = self.pending.lock().oldest_ms();
-        let deaf_since_ms = *self.deaf_since_ms.lock();
-        let overdue_ms = self.overdue_since_ms().filter(|_| deaf_since_ms.is_none());
-        let unheard_ms = [*self.outage_since_ms.lock(), overdue_ms, unheard_ms].into_iter().flatten().min();
-        // A change is older than its report. That matters once the source may be lost.
-        if deaf_since_ms.or(unheard_ms).is_some() {
-            pending_ms = pending_ms.map(|at| at.saturating_sub(UNNOTICED_MS_MAX));
-        }
-        let oldest_ms = [pending_ms, deaf_since_ms, unheard_ms].into_iter().flatten().min();
-        let mut lag_ms = oldest_ms.map_or(0, |at| self.syncer.run.now_ms() - at);
-        // Until this run has caught up, the target may lack all that has changed since an earlier run did.
-        if oldest_ms.is_some_and(|at| at <= self.began_ms) {
-            lag_ms = lag_ms.max(self.syncer.progress.horizon_age_ms().unwrap_or(0));
-        }
-        Counts { lag: Duration::from_millis(lag_ms), ..*self.syncer.counts.lock() }
-    }
-
-    /// Since when changes may have been missed, if the watch's heartbeat is overdue.
-    fn overdue_since_ms(&self) -> Option<u64> {
-        let heard_ms = self.began_ms.max(*self.heard_ms.lock());
-        (heard_ms + OVERDUE_MS < self.syncer.run.now_ms()).then(|| heard_ms.saturating_sub(UNNOTICED_MS_MAX))
-    }
-
-    /// The source answers again, after it has not since `since_ms`.
-    pub(crate) fn on_outage_ended(&self, since_ms: u64) {
-        if self.deaf_since_ms.lock().is_none() {
-            self.outage_since_ms.lock().get_or_insert(since_ms);
-        }
+        let lag = self.watch.lag(unheard_ms, &self.syncer.progress);
+        Counts { lag, ..*self.syncer.counts.lock() }
     }
 
     /// Whether a comparison has found nothing left to do.
@@ -168,12 +98,14 @@ impl Bucket {
     async fn rounds(&self) -> Result<bool> {
         let mut mode = Mode::Copy;
         let mut was_disturbed = false;
+        let mut rebuild = RebuildRecord::Absent;
         for _ in 0..ROUNDS_MAX {
             let foreign_saves = self.syncer.progress.known_foreign_saves();
             let tally = self.round(mode).await?;
             mode = tally.next_mode();
+            rebuild = tally.rebuild;
             was_disturbed = tally.has_found_nothing()
-                && (tally.is_beside_rebuild || self.has_another_written(foreign_saves).await?);
+                && (tally.is_beside_rebuild() || self.has_another_written(foreign_saves).await?);
             if was_disturbed {
                 continue;
             }
@@ -183,6 +115,7 @@ impl Bucket {
         }
         let Syncer { run, pair, .. } = &self.syncer;
         run.observer.on_notice(&match was_disturbed {
+            true if rebuild == RebuildRecord::Unreadable => format!("bucket {} may have an unfinished rebuild: repeat the pass once its record can be read", pair.to),
             true => format!("another mirror kept changing bucket {} during its comparisons: repeat the pass once that mirror has ended", pair.to),
             false => format!("{}/{} still differed in the last comparison: the source is changing, or the target does not list what it was given", pair.from, self.last_differed.lock()),
         });
@@ -203,7 +136,7 @@ impl Bucket {
         self.tolerate(self.syncer.progress.save().await)?;
         tokio::select! {
             biased;
-            never = self.watch() => Ok(never),
+            never = self.watch.listen(&self.syncer.pair.from, |error| self.on_failure(&error)) => Ok(never),
             ended = self.sync_changed() => ended,
             ended = self.compare_when_due() => ended,
             ended = self.save_regularly() => ended,
@@ -221,14 +154,8 @@ impl Bucket {
         *self.fenced_ms.lock() = fenced_ms;
         let first_page = guard.on_comparing().await?;
         let settings = migration.begin().await?;
-        let mut is_beside_rebuild = !run.options.dry_run;
-        if !run.options.dry_run {
-            let on_recorded = || self.pending.lock().on_missed(fenced_ms);
-            let resumed =
-                self.syncer.resume_rebuild(on_recorded, |key| self.complete(key, mode)).boxed().await;
-            self.tolerate(resumed.map(|is_recorded| is_beside_rebuild = is_recorded))?;
-        }
-        let mut tally = Tally { is_beside_rebuild, ..self.compare(mode).await? };
+        let rebuild = self.resume_rebuild(fenced_ms, mode).await?;
+        let mut tally = Tally { rebuild, ..self.compare(mode).await? };
         let compared = Compared {
             has_gaps: tally.has_gaps,
             has_failures: tally.failed > 0,
@@ -257,12 +184,25 @@ impl Bucket {
         Ok(tally)
     }
 
+    /// Completes an interrupted rebuild ahead of the comparison that began at `fenced_ms`.
+    async fn resume_rebuild(&self, fenced_ms: u64, mode: Mode) -> Result<RebuildRecord> {
+        if self.syncer.run.options.dry_run {
+            return Ok(RebuildRecord::Absent);
+        }
+        let on_recorded = || self.watch.pending.lock().on_missed(fenced_ms);
+        match self.syncer.resume_rebuild(on_recorded, |key| self.complete(key, mode)).boxed().await {
+            Ok(false) => Ok(RebuildRecord::Absent),
+            Ok(true) => Ok(RebuildRecord::Present),
+            Err(error) => self.tolerate(Err(error)).map(|()| RebuildRecord::Unreadable),
+        }
+    }
+
     /// Syncs one key ahead of a comparison, which meets it again if it fails. Answers whether the target has all its versions.
     async fn complete(&self, key: String, mode: Mode) -> Result<bool> {
         // The watch may keep a busy key forever, so its next sync counts too.
         let (sender, mut receiver) = oneshot::channel();
         *self.awaited.lock() = Some((key.clone(), sender));
-        while !self.pending.lock().begin(&key, self.syncer.run.now_ms()) {
+        while !self.watch.pending.lock().begin(&key, self.syncer.run.now_ms()) {
             if let Ok(answer) = timeout(PAUSE_MIN, &mut receiver).await {
                 return Ok(answer == Ok(true));
             }
@@ -279,7 +219,7 @@ impl Bucket {
         progress.save_recent().await?;
         progress.save().await?;
         // A held overwrite is not among the held deletes, so later settings must not count for the object that it spares.
-        let reached = if tally.failed > 0 || tally.losses.grave > 0 || tally.is_beside_rebuild {
+        let reached = if tally.failed > 0 || tally.losses.grave > 0 || tally.is_beside_rebuild() {
             return Ok(());
         } else if tally.losses.all > 0 || run.options.follows {
             Reached::Deletes
@@ -313,12 +253,12 @@ impl Bucket {
             self.syncer.on_seen(&key, &sides);
             self.syncer.migration.on_listed(&key, &sides);
             unlisted.lock().remove(&key);
-            let is_due = sides.differ() && self.pending.lock().begin(&key, run.now_ms());
+            let is_due = sides.differ() && self.watch.pending.lock().begin(&key, run.now_ms());
             ready(is_due.then(|| self.sync(key, Some(sides).filter(Sides::is_new_object), mode).boxed()))
         });
         let named = stream::once(async { stream::iter(std::mem::take(&mut *unlisted.lock())) }).flatten();
         let named = named.boxed().filter_map(|key: String| {
-            let is_due = ended.lock().is_none() && self.pending.lock().begin(&key, run.now_ms());
+            let is_due = ended.lock().is_none() && self.watch.pending.lock().begin(&key, run.now_ms());
             ready(is_due.then(|| self.sync(key, None, mode).boxed()))
         });
         let mut outcomes = differing.chain(named).buffer_unordered(KEYS_MAX).boxed();
@@ -363,7 +303,7 @@ impl Bucket {
                     let saved = progress.save().await;
                     // The target may return without the writes that its standing does not cover yet.
                     if saved.is_err() {
-                        self.pending.lock().on_missed(run.now_ms());
+                        self.watch.pending.lock().on_missed(run.now_ms());
                     }
                     self.tolerate(saved)?;
                 }
@@ -372,7 +312,7 @@ impl Bucket {
                 self.tolerate(read.map(|count| foreign_saves = count))?;
                 // The other mirror may have left a rebuild unfinished.
                 if foreign_saves > known && run.target.is_cluster() {
-                    self.pending.lock().on_missed(run.now_ms());
+                    self.watch.pending.lock().on_missed(run.now_ms());
                 }
             }
         };
@@ -390,7 +330,7 @@ impl Bucket {
             let moved = async {
                 let sample = progress.sample().await?;
                 let heard_ms = run.now_ms() + UNNOTICED_MS_MAX;
-                while self.synced_ms() < heard_ms {
+                while self.watch.synced_ms() < heard_ms {
                     sleep(2 * PAUSE_MIN).await;
                 }
                 progress.reach(sample, Reached::Sample).await
@@ -403,12 +343,6 @@ impl Bucket {
                 }
             }
         }
-    }
-
-    /// Everything that the source had reported by this time has crossed. Silence proves nothing: the watch may be cut off.
-    fn synced_ms(&self) -> u64 {
-        let heard_ms = self.deaf_since_ms.lock().unwrap_or(*self.heard_ms.lock());
-        self.pending.lock().oldest_ms().map_or(heard_ms, |oldest_ms| oldest_ms.min(heard_ms))
     }
 
     fn save_period(&self) -> Duration {
@@ -429,7 +363,7 @@ impl Bucket {
 
     async fn sync(&self, key: String, listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
         let outcome = self.syncer.sync(&key, listed, mode).await;
-        self.pending.lock().on_ended(&key, is_synced(&outcome));
+        self.watch.pending.lock().on_ended(&key, is_synced(&outcome));
         self.on_outcome(&key, outcome)
     }
 
@@ -437,23 +371,17 @@ impl Bucket {
     /// the lag until a comparison has fenced that mirror.
     async fn sync_reported(&self, key: String) -> Result<Outcome> {
         let awaited = self.awaited.lock().take_if(|(awaited, _)| *awaited == key);
-        let began_ms = self.syncer.run.now_ms();
-        let comparisons = *self.comparisons.lock();
         let fenced_ms = *self.fenced_ms.lock();
         let may_be_undone = self.syncer.late_writes.are_possible().await;
         let outcome = match &may_be_undone {
             Ok(_) => self.syncer.sync(&key, None, Mode::Lose).await,
             Err(error) => Err(error.clone()),
         };
-        let mut pending = self.pending.lock();
+        let mut pending = self.watch.pending.lock();
         if matches!(may_be_undone, Ok(true)) {
             // The key is still among the pending ones. No write undoes a change from before the last fence.
             let since_ms = pending.oldest_ms().unwrap_or_default().max(fenced_ms);
             pending.on_missed(since_ms);
-        }
-        // The watch may have missed a change since the read. A comparison that lists the key before this write finds it equal.
-        if *self.comparisons.lock() != comparisons {
-            pending.on_changed(key.clone(), began_ms);
         }
         pending.on_ended(&key, is_synced(&outcome));
         drop(pending);
@@ -464,7 +392,7 @@ impl Bucket {
     }
 
     fn on_outcome(&self, key: &str, outcome: Result<Outcome>) -> Result<Outcome> {
-        self.has_keys.notify_one();
+        self.watch.has_keys.notify_one();
         if matches!(outcome, Ok(Outcome::Differed)) {
             key.clone_into(&mut self.last_differed.lock());
         }
@@ -486,54 +414,11 @@ impl Bucket {
         self.syncer.run.observer.on_failure(&error.message);
     }
 
-    async fn watch(&self) -> Infallible {
-        let Syncer { run, pair, .. } = &self.syncer;
-        loop {
-            match run.source.watch(&pair.from).await {
-                Ok(Some(mut changes)) => {
-                    let mut heard_ms = self.deaf_since_ms.lock().take().unwrap_or_default();
-                    self.pending.lock().on_missed(heard_ms);
-                    // What an outage has held up arrives within this span, and is as old as its start.
-                    let mut backlog_ms = 0..0;
-                    while let Ok(Some(Ok(keys))) = timeout(SILENT_MAX, changes.next()).await {
-                        let (mut pending, now_ms) = (self.pending.lock(), run.now_ms());
-                        let outage_since_ms = self.outage_since_ms.lock().take();
-                        if let Some(since_ms) =
-                            outage_since_ms.into_iter().chain(self.overdue_since_ms()).min()
-                        {
-                            backlog_ms = since_ms..now_ms + UNNOTICED_MS_MAX;
-                        }
-                        let at_ms = if backlog_ms.contains(&now_ms) { backlog_ms.start } else { now_ms };
-                        match keys {
-                            Some(keys) => keys.into_iter().for_each(|key| pending.on_changed(key, at_ms)),
-                            None => pending.on_missed(heard_ms),
-                        }
-                        heard_ms = now_ms.saturating_sub(UNNOTICED_MS_MAX);
-                        *self.heard_ms.lock() = now_ms;
-                        self.has_keys.notify_one();
-                    }
-                    *self.deaf_since_ms.lock() = Some(heard_ms);
-                    *self.outage_since_ms.lock() = None;
-                }
-                Ok(None) => {
-                    let since_ms = self.deaf_since_ms.lock().replace(run.now_ms());
-                    self.pending.lock().on_missed(since_ms.unwrap_or_default());
-                    self.interval_ended.notify_one();
-                    sleep(run.options.interval).await;
-                }
-                Err(error) => {
-                    self.on_failure(&error.about(format_args!("cannot watch bucket {}", pair.from)));
-                }
-            }
-            sleep(2 * PAUSE_MIN).await;
-        }
-    }
-
     async fn sync_changed(&self) -> Result<Infallible> {
         let mut running = FuturesUnordered::new();
         loop {
             while running.len() < KEYS_MAX
-                && let Some(key) = self.pending.lock().begin_next()
+                && let Some(key) = self.watch.pending.lock().begin_next(self.syncer.run.now_ms())
             {
                 running.push(self.sync_reported(key).boxed());
             }
@@ -542,35 +427,35 @@ impl Bucket {
                 Some(outcome) = running.next() => if let Err(error) = outcome && error.kind.stops_run() {
                     return Err(error);
                 },
-                () = self.has_keys.notified() => {}
+                () = self.watch.has_keys.notified() => {}
             }
         }
     }
 
     async fn compare_when_due(&self) -> Result<Infallible> {
-        let (mut mode, mut pause) = (Mode::Copy, PAUSE_MIN);
+        let mut mode = Mode::Copy;
+        let mut pause = PAUSE_MIN;
         loop {
             sleep(pause).await;
             let began = Instant::now();
             if began >= *self.compare_at.lock() {
                 *self.compare_at.lock() = began + COMPARE_EVERY.get();
-            } else if !self.pending.lock().needs_comparison() {
+            } else if !self.watch.pending.lock().needs_comparison() {
                 continue;
             }
-            self.pending.lock().on_comparing();
-            *self.comparisons.lock() += 1;
+            self.watch.pending.lock().on_comparing();
             // This comparison covers both.
             self.retries.lock().clear();
-            self.interval_ended.notified().now_or_never();
+            self.watch.interval_ended.notified().now_or_never();
             let mut is_complete = false;
             let compared = async {
                 let tally = self.round(std::mem::replace(&mut mode, Mode::Copy)).await?;
                 mode = tally.next_mode();
-                is_complete = !tally.is_beside_rebuild;
+                is_complete = !tally.is_beside_rebuild();
                 Ok(is_complete && tally.failed == 0 && !tally.is_held)
             };
             let compared: Result<bool> = compared.await;
-            self.pending.lock().on_compared(is_complete);
+            self.watch.pending.lock().on_compared(is_complete);
             pause = match compared {
                 Ok(true) if self.syncer.late_writes.has_fenced_another() => PAUSE_BESIDE_ANOTHER,
                 Ok(true) => PAUSE_MIN,
@@ -583,7 +468,7 @@ impl Bucket {
                 Err(error) if error.kind.stops_run() => return Err(error),
                 Err(error) => {
                     self.on_failure(&error);
-                    self.pending.lock().on_missed(self.syncer.run.now_ms());
+                    self.watch.pending.lock().on_missed(self.syncer.run.now_ms());
                     (2 * pause).min(PAUSE_MAX)
                 }
             };
@@ -593,9 +478,9 @@ impl Bucket {
     /// S3 charges for each listing, so only the keys that have failed are tried again until the next one is due.
     async fn retry_until_interval_ends(&self) -> Result<()> {
         let mut pause = PAUSE_MIN;
-        while timeout(pause, self.interval_ended.notified()).await.is_err() {
+        while timeout(pause, self.watch.interval_ended.notified()).await.is_err() {
             let mut keys = std::mem::take(&mut *self.retries.lock());
-            keys.retain(|key| self.pending.lock().begin(key, self.syncer.run.now_ms()));
+            keys.retain(|key| self.watch.pending.lock().begin(key, self.syncer.run.now_ms()));
             let retries =
                 Vec::from_iter(keys.into_iter().map(|key| self.sync(key, None, Mode::Copy).boxed()));
             let outcomes: Vec<_> = stream::iter(retries).buffer_unordered(KEYS_MAX).boxed().collect().await;
@@ -612,18 +497,4 @@ impl Bucket {
 
 fn is_synced(outcome: &Result<Outcome>) -> bool {
     matches!(outcome, Ok(Outcome::Equal | Outcome::Differed | Outcome::Kept))
-}
-
-impl Tally {
-    fn has_found_nothing(&self) -> bool {
-        self.differed + self.failed + self.unread + self.losses.all == 0
-    }
-
-    fn is_done(&self) -> bool {
-        self.has_found_nothing() && !self.is_beside_rebuild
-    }
-
-    fn next_mode(&self) -> Mode {
-        if self.losses.all > 0 && !self.is_held { Mode::Lose } else { Mode::Copy }
-    }
 }

@@ -35,6 +35,8 @@ mod sides;
 mod spool;
 mod store;
 mod takeover;
+mod tally;
+mod watch;
 mod writer;
 
 pub use cluster::Cluster;

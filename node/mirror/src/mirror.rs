@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use tokio_util::sync::DropGuard;
 
 use crate::adoption::Adoption;
-use crate::bucket::{Bucket, UNNOTICED_MS_MAX};
+use crate::bucket::Bucket;
 use crate::error::{Error, Kind, Result};
 use crate::ledger::{Horizon, Ledger};
 use crate::missing;
@@ -23,6 +23,7 @@ use crate::run::{Options, Pair, Run, unix_ms};
 use crate::scope::{BUCKETS_MAX, sources, wanted_pairs};
 use crate::settings::Settings;
 use crate::store::Store;
+use crate::watch::UNNOTICED_MS_MAX;
 
 const SETTINGS_EVERY: Duration = Duration::from_secs(1);
 const BUCKETS_EVERY: Duration = Duration::from_secs(5);
@@ -278,7 +279,7 @@ impl Mirror {
         let fresh_ms = self.settings.fresh_ms();
         self.settings.sync().await?;
         if let Some(since_ms) = self.unheard_since(fresh_ms).filter(|_| fresh_ms > 0) {
-            self.buckets.lock().iter().for_each(|bucket| bucket.on_outage_ended(since_ms));
+            self.buckets.lock().iter().for_each(|bucket| bucket.watch.on_outage_ended(since_ms));
         }
         Ok(())
     }
