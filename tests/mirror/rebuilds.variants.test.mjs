@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB } from "../harness/server.mjs";
@@ -223,6 +224,29 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     assert(Versions.some((version) => version.VersionId === VersionId), pass.stderr);
   });
 
+  for (const kept of [1, 5]) {
+    test(`is begun although the source keeps only its ${kept} newest small versions of the key`, async (t) => {
+      const { source, target, mirror } = await failback(t);
+      const name = { Bucket: "kept", Key: "key" };
+      const { VersionId } = await source.s3.putObject({ ...name, Body: randomBytes(2 * MIB) });
+      const purgeable = [];
+      const putSmall = async () => purgeable.push((await source.s3.putObject({ ...name, Body: "small" })).VersionId);
+      while (purgeable.length < kept) await putSmall();
+      // Reading the history takes seconds, in which the writer replaces all its small versions.
+      const pass = mirror.spawn("--overwrite", "--bandwidth=4M");
+      const hasCrossed = async () => (await target.s3.listObjectVersions({ Bucket: "kept" })).Versions?.some((it) => it.VersionId === VersionId);
+      for (let round = 0; round < 1000 && pass.status === undefined && !(await hasCrossed()); round++) {
+        await putSmall();
+        await source.s3.deleteObject({ ...name, VersionId: purgeable.shift() });
+        await sleep(300);
+      }
+      await within(300_000, pass.name, pass.exited);
+      assert(await hasCrossed(), pass.stderr);
+      await mirror.exits(0, "--overwrite");
+      assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
+    });
+  }
+
   test("is finished without the source before a promotion, even one with --accept-loss", async (t) => {
     const { source, target, mirror } = await repair(t, LONG);
     const expected = await history(source, "kept");
@@ -286,13 +310,26 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     assert.equal(await listing(target), before);
   });
 
-  test("is not begun if its versions cannot be spooled", async (t) => {
-    const { target, mirror, flags } = await failback(t);
+  test("uses none of the limit on deletes if it is killed while it reads the source", async (t) => {
+    const { source, target, mirror } = await failback(t);
+    const flags = ["--overwrite", "--max-deletes=1"];
+    const link = await stallingAt(source, /[0-9a-f]{16}\.0/);
+    const pass = reversed(target, link.side).spawn(...flags);
+    await within(300_000, "the read of the oldest version is held up", link.stalled);
+    pass.kill("SIGKILL");
+    await mirror.exits(0, ...flags);
+    assert.deepEqual(await history(target, "kept"), await history(source, "kept"));
+  });
+
+  test("is not begun, and uses none of the limit on deletes, if its versions cannot be spooled", async (t) => {
+    const { target, mirror } = await failback(t);
+    const flags = ["--overwrite", "--max-deletes=1"];
     const before = await listing(target);
     const TMPDIR = join(target.scope.folder, "missing");
     const pass = target.scope.spawn("mirror", mirror.binary, ["mirror", ...mirror.flags, ...flags], { TMPDIR });
     assert.equal(await within(300_000, pass.name, pass.exited), 1);
     assert.match(pass.stderr, /kept\/key: cannot keep its versions in a temporary file in .*missing.*Set TMPDIR/);
     assert.equal(await listing(target), before);
+    await mirror.exits(0, ...flags);
   });
 });

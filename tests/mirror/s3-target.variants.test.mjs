@@ -9,7 +9,8 @@ import { createSite, fill, Mirror, s3Side } from "./sites.mjs";
 
 test("with MinIO as the target", async (t) => {
   const scope = Scope.of(t);
-  const minio = s3Side(scope, (await Store.startMinio(t)).url, "owner", secretOf("owner"));
+  const store = await Store.startMinio(t);
+  const minio = s3Side(scope, store.url, "owner", secretOf("owner"));
   const site = await createSite(scope, "source");
   await site.start();
   const read = (Bucket, Key) => minio.s3.getObject({ Bucket, Key }).then(({ Body }) => Body.transformToString(), ({ name }) => name);
@@ -54,6 +55,26 @@ test("with MinIO as the target", async (t) => {
     for (const Key of ["4", "own"]) await minio.s3.copyObject({ Bucket: "copied", Key, CopySource: "copied/0" });
     assert.equal((await mirror.pass(1)).held_deletes, 2);
     for (const key of ["4", "own"]) assert.equal(await read("copied", key), "0");
+  });
+
+  await t.test("a delete that the store refuses uses none of the hourly limit", async () => {
+    const flags = ["--bucket=guarded", "--max-deletes=1"];
+    const mirror = new Mirror(scope, site, minio, ...flags);
+    await fill(site, "guarded/", 4);
+    await mirror.pass();
+    const Statement = [
+      { Effect: "Allow", Action: ["s3:*"], Resource: ["arn:aws:s3:::*"] },
+      { Effect: "Deny", Action: ["s3:DeleteObject"], Resource: ["arn:aws:s3:::guarded/0"] },
+    ];
+    await store.putPolicy("keeper", JSON.stringify({ Version: "2012-10-17", Statement }));
+    await store.addUser("keeper", "keeper");
+    await site.cli.run("rm", "guarded/0");
+    const refused = new Mirror(scope, site, s3Side(scope, store.url, "keeper", secretOf("keeper")), ...flags);
+    assert.match(await refused.exits(1), /guarded\/0: .*AccessDenied/);
+    assert.equal((await mirror.pass()).deleted, 1);
+
+    await site.cli.run("rm", "guarded/1");
+    assert.match(await mirror.exits(1), /the limit is 1 an hour, and this hour has used 1\./);
   });
 
   await t.test("a follower that waits for its source does not refill a bucket that was promoted and emptied", async () => {

@@ -42,11 +42,27 @@ impl DeleteBudget {
     pub fn after(self, count: u64) -> Self {
         Self { used: self.used.saturating_add(count), ..self }
     }
+
+    /// The budget without `count` deletes that `charged` has counted, and that were not made. A later hour gains nothing from them.
+    #[must_use]
+    pub fn refunded(self, count: u64, charged: Self) -> Self {
+        let is_same_hour = self.given == charged.given && self.since_unix_ms == charged.since_unix_ms;
+        if is_same_hour { Self { used: self.used.saturating_sub(count), ..self } } else { self }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refund_counts_only_in_the_hour_of_its_charge() {
+        let start = 10 * PERIOD_MS;
+        let charged = DeleteBudget::default().at(start, None).after(60);
+        assert_eq!(charged.after(5).refunded(60, charged).used(), 5);
+        assert_eq!(charged.at(start + PERIOD_MS, None).after(5).refunded(60, charged).used(), 5);
+        assert_eq!(charged.at(start, Some(70)).after(5).refunded(60, charged).used(), 5);
+    }
 
     #[test]
     fn a_budget_lasts_for_its_hour_and_its_limit() {

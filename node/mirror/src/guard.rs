@@ -164,16 +164,37 @@ impl Guard {
         Ok(!site.releases.is_empty() && site.is_garbage(folder))
     }
 
-    /// Whether these losses may be made now. If so, the stored budget includes them.
-    pub(crate) async fn admit(&self, losses: Losses) -> Result<bool> {
+    /// Whether these losses may be made now. If so, the last verdict allows that many fewer, and [`Self::charge`] must precede them.
+    pub(crate) fn admit(&self, losses: Losses) -> bool {
+        let mut state = self.state.lock();
+        let allowed = state.allowed.without(losses).filter(|_| self.fits(&state, losses.budgeted));
+        state.allowed = allowed.unwrap_or(state.allowed);
+        allowed.is_some()
+    }
+
+    /// Stores a budget that includes these deletes, and answers it. `None`: they exceed the limit.
+    pub(crate) async fn charge(&self, count: u64) -> Result<Option<DeleteBudget>> {
         {
             let mut state = self.state.lock();
-            let fits = losses.budgeted <= self.budget(&state).left(state.target_versions);
-            let Some(allowed) = state.allowed.without(losses).filter(|_| fits) else { return Ok(false) };
-            state.allowed = allowed;
-            state.spent += losses.budgeted;
+            if !self.fits(&state, count) {
+                return Ok(None);
+            }
+            state.spent += count;
         }
-        self.save().await.map(|()| true)
+        self.save().await?;
+        Ok(Some(self.state.lock().stored.budget))
+    }
+
+    /// Gives back deletes that were not made. `charged` is the answer of [`Self::charge`].
+    pub(crate) async fn refund(&self, count: u64, charged: DeleteBudget) -> Result<()> {
+        if count == 0 {
+            return Ok(());
+        }
+        let _alone = self.saving.lock().await;
+        let change = |holds: &mut Holds| holds.budget = holds.budget.refunded(count, charged);
+        let stored = self.ledger().update(change).await?;
+        self.state.lock().stored = stored;
+        Ok(())
     }
 
     /// Records the deletes among these steps for a promotion. They replace the key's earlier ones, whose versions the source may
@@ -316,7 +337,7 @@ impl Guard {
             ),
             Hold::Limit => (
                 format!(
-                    "the limit is {} an hour, and {} were deleted so far",
+                    "the limit is {} an hour, and this hour has used {}",
                     budget.limit(state.target_versions),
                     budget.used()
                 ),
@@ -327,6 +348,10 @@ impl Guard {
             "bucket {}: {} versions are not deleted or replaced, because {cause}. Check them with --dry-run. If that is right, pass {flag}",
             self.pair.to, losses.all
         )
+    }
+
+    fn fits(&self, state: &State, deletes: u64) -> bool {
+        deletes <= self.budget(state).left(state.target_versions)
     }
 
     fn budget(&self, state: &State) -> DeleteBudget {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
-use holdfast_core::mirror::{Losses, Removals, Step, Trace, rebuild_start};
+use holdfast_core::mirror::{DeleteBudget, Losses, Removals, Step, Trace, rebuild_start};
 use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
 
@@ -12,8 +12,10 @@ use crate::error::{Error, Kind, Result};
 use crate::guard::{Guard, is_stray, weakens_lock};
 use crate::item::Item;
 use crate::late_writes::{LateWrites, Permit};
+use crate::ledger::Held;
 use crate::migration::Migration;
 use crate::progress::Progress;
+use crate::rebuild::Rebuild;
 use crate::report::{Action, Change, Counts};
 use crate::run::{Pair, Run, Skip, unix_ms};
 use crate::sharing::{Shared, has_moved, is_live};
@@ -74,17 +76,18 @@ struct Attempt<'a> {
 }
 
 /// The losses that the guard has allowed for these versions of a key.
-#[derive(PartialEq)]
 struct Admitted {
     losses: Losses,
     target: Vec<Item>,
+    /// The budget that has counted them, until their attempt has failed.
+    charged: Option<DeleteBudget>,
 }
 
 impl Syncer {
     pub(crate) async fn sync(&self, key: &str, mut listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
         let mut attempt = 0;
         let mut refused = None;
-        let mut stuck = 0;
+        let mut refusals = 0;
         let mut admitted = None;
         loop {
             // A listed object is read once more when it is copied.
@@ -118,13 +121,11 @@ impl Syncer {
                 self.migration.on_archived(key, is_current);
             }
             // Nothing at the target explains the refusals, so the key has used the version's number up.
-            stuck = if refused.take().is_some_and(|earlier| sides.is_stuck_since(&earlier)) {
-                stuck + 1
-            } else {
-                0
-            };
+            if !refused.as_ref().is_some_and(|earlier| sides.is_stuck_since(earlier)) {
+                refusals = 0;
+            }
             let is_readable = sides.source.iter().all(|item| !item.is_hidden && !item.is_archived);
-            let rebuilds = stuck >= 2 && self.run.target.is_cluster() && is_readable;
+            let rebuilds = refusals >= 2 && self.run.target.is_cluster() && is_readable;
             let steps = sides.steps(if rebuilds { Removals::Rebuild } else { Removals::AsNeeded });
             check_possible(&sides, &steps)?;
             // A cluster's keys and its rows of links fit another cluster.
@@ -136,14 +137,13 @@ impl Syncer {
                 Some(takeover) => takeover.trace(key).await?,
                 None => None,
             };
-            match self
-                .apply(
-                    &Attempt { key, sides: &sides, permit: &permit, mode, resumes: attempt == 1, trace },
-                    &steps,
-                    &mut admitted,
-                )
-                .await
-            {
+            let this = Attempt { key, sides: &sides, permit: &permit, mode, resumes: attempt == 1, trace };
+            let applied = self.apply(&this, &steps, &mut admitted).await;
+            if has_certainly_failed(&applied) {
+                // The attempt's own error tells more. Without the refund, the limit is only stricter.
+                drop(self.refund(key, &mut admitted).boxed().await);
+            }
+            match applied {
                 Ok(Some(_)) if sides.has_loss => {
                     return Err(
                         Kind::Invalid.because("a version was lost with the source's nodes: purge it there")
@@ -151,7 +151,10 @@ impl Syncer {
                 }
                 Ok(Some(Outcome::Equal)) if attempt > 1 => return Ok(Outcome::Differed),
                 Ok(Some(outcome)) => return Ok(outcome),
-                Ok(None) if attempt < ATTEMPTS_MAX => refused = Some(sides),
+                Ok(None) if attempt < ATTEMPTS_MAX => {
+                    refused = Some(sides);
+                    refusals += 1;
+                }
                 Ok(None) => return Err(Kind::Changed.because("it keeps changing at the target")),
                 Err(Error { kind: Kind::Changed, .. }) if attempt < ATTEMPTS_MAX => {}
                 // The upload that it resumed may be the cause.
@@ -199,25 +202,32 @@ impl Syncer {
         // `None` after a step that may have changed the key's current version.
         let versions = &mut Some(sides.target.clone());
         if mode == Mode::Review {
-            return Ok(self.take(attempt, steps, versions).await?.then_some(done));
+            return Ok(self.take(attempt, steps, versions, None).await?.then_some(done));
         }
         let is_dry_run = self.run.options.dry_run;
         let weighed = self.guard.weigh(key, sides, steps, &self.progress).await?;
         let (harmless, guarded) = steps.split_at(weighed.guarded_from);
         // The second comparison of a dry run meets them again.
         let were_shown = is_dry_run && mode != Mode::Copy;
-        if !were_shown && !self.take(attempt, harmless, versions).await? {
+        if !were_shown && !self.take(attempt, harmless, versions, None).await? {
             return Ok(None);
         }
-        let _admission = match mode == Mode::Lose && rebuild_start(guarded).is_some() {
-            true => Some(self.run.rebuilds.admission.lock().await),
-            false => None,
-        };
-        if guarded.is_empty()
-            || were_shown
-            || mode == Mode::Lose && self.admit(sides, weighed.losses, admitted).await?
+        let mut may_go_on = guarded.is_empty() || were_shown;
+        let mut prepared = None;
+        if !may_go_on
+            && mode == Mode::Lose
+            && let Some(admitted) = self.admit(sides, weighed.losses, admitted)
         {
-            if !self.take(attempt, guarded, versions).await? {
+            // Before the charge, so that a rebuild uses no budget if it waits, fails or is stopped before its first purge.
+            if let Some(start) = rebuild_start(guarded) {
+                prepared =
+                    Some(self.prepare_rebuild(key, sides, &guarded[start..], attempt.permit).boxed().await?);
+            }
+            admitted.charged = self.guard.charge(weighed.losses.budgeted).await?;
+            may_go_on = admitted.charged.is_some();
+        }
+        if may_go_on {
+            if !self.take(attempt, guarded, versions, prepared).await? {
                 return Ok(None);
             }
             if !is_dry_run {
@@ -225,6 +235,7 @@ impl Syncer {
             }
             return Ok(Some(done));
         }
+        drop(prepared);
         if !is_dry_run {
             // No visitor reaches a pruned release, so a promotion need not ask about it.
             let asked_about = if weighed.losses.budgeted > 0 { guarded } else { &[] };
@@ -234,21 +245,35 @@ impl Syncer {
     }
 
     /// An attempt that has changed nothing passes its admission on. Otherwise the next would be held, which would hide the error.
-    async fn admit(&self, sides: &Sides, losses: Losses, admitted: &mut Option<Admitted>) -> Result<bool> {
-        let wanted = Some(Admitted { losses, target: sides.target.clone() });
-        if *admitted != wanted && !self.guard.admit(losses).await? {
-            return Ok(false);
-        }
-        *admitted = wanted;
-        Ok(true)
+    fn admit<'a>(
+        &self,
+        sides: &Sides,
+        losses: Losses,
+        earlier: &'a mut Option<Admitted>,
+    ) -> Option<&'a mut Admitted> {
+        let is_repeated = earlier.as_ref().is_some_and(|it| it.losses == losses && it.target == sides.target);
+        let is_admitted = is_repeated || self.guard.admit(losses);
+        is_admitted.then(|| earlier.insert(Admitted { losses, target: sides.target.clone(), charged: None }))
     }
 
-    /// Takes or shows these steps. `false`: the target has refused a version.
+    /// Refunds the deletes that a failed attempt was charged for and has not made.
+    async fn refund(&self, key: &str, admitted: &mut Option<Admitted>) -> Result<()> {
+        let Some(Admitted { losses, target, charged }) = admitted else { return Ok(()) };
+        let Some(charged) = charged.take().filter(|_| losses.budgeted > 0) else { return Ok(()) };
+        let remaining = self.run.target.versions((&self.pair.to, key)).await?;
+        let remaining = BTreeSet::from_iter(remaining.iter().map(Held::copy_id));
+        let gone =
+            target.iter().filter(|copy| !copy.is_marker() && !remaining.contains(&Held::copy_id(copy)));
+        self.guard.refund(losses.budgeted.saturating_sub(gone.count() as u64), charged).await
+    }
+
+    /// Takes or shows these steps. A rebuild among them may be `prepared`. `false`: the target has refused a version.
     async fn take(
         &self,
         attempt: &Attempt<'_>,
         steps: &[Step],
         versions: &mut Option<Vec<Item>>,
+        prepared: Option<Rebuild>,
     ) -> Result<bool> {
         let writes = self.writes(attempt.mode);
         let rebuild_start = rebuild_start(steps).filter(|_| writes);
@@ -262,13 +287,19 @@ impl Syncer {
             }
             self.report(attempt, attempt.sides.effect(step), writes).await?;
         }
-        if !rebuilt.is_empty() {
-            *versions = None;
-            if !self.rebuild(attempt.key, attempt.sides, rebuilt, attempt.permit).boxed().await? {
-                return Ok(false);
-            }
+        if rebuilt.is_empty() {
+            return Ok(true);
         }
-        for &step in rebuilt {
+        *versions = None;
+        let rebuild = match prepared {
+            Some(rebuild) => rebuild,
+            None => self.prepare_rebuild(attempt.key, attempt.sides, rebuilt, attempt.permit).boxed().await?,
+        };
+        let taken = rebuild.steps.clone();
+        if !self.rebuild(attempt.sides, rebuild).boxed().await? {
+            return Ok(false);
+        }
+        for step in taken {
             self.report(attempt, attempt.sides.effect(step), writes).await?;
         }
         Ok(true)
@@ -294,7 +325,11 @@ impl Syncer {
                 return Ok(false);
             }
         }
-        Ok(rebuilt.is_empty() || self.rebuild(key, sides, rebuilt, permit).boxed().await?)
+        if rebuilt.is_empty() {
+            return Ok(true);
+        }
+        let rebuild = self.prepare_rebuild(key, sides, rebuilt, permit).boxed().await?;
+        self.rebuild(sides, rebuild).boxed().await
     }
 
     async fn perform(
@@ -417,6 +452,14 @@ impl Syncer {
             self.run.observer.on_change(&change);
         }
         Ok(())
+    }
+}
+
+/// Whether an attempt has failed while the run goes on, and none of its requests can still take effect.
+fn has_certainly_failed(applied: &Result<Option<Outcome>>) -> bool {
+    match applied {
+        Ok(outcome) => outcome.is_none(),
+        Err(error) => error.kind != Kind::Unavailable && !error.kind.stops_run(),
     }
 }
 

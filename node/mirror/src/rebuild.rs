@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use holdfast_core::mirror::Step;
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -22,8 +22,8 @@ use crate::key::Syncer;
 use crate::late_writes::{LateWrites, Permit};
 use crate::ledger::{Ledger, Rebuilding, Standing};
 use crate::run::{Pair, Run, survey_target};
-use crate::sides::Sides;
-use crate::spool::{Spool, SpoolWriter};
+use crate::sides::{Effect, Sides};
+use crate::spool::{Piece, Spool, SpoolWriter};
 use crate::store::{Name, Place};
 
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
@@ -39,14 +39,15 @@ const SPARE_BYTES: u64 = 256 << 20;
 pub(crate) struct Rebuilds {
     /// They run one at a time, so that an interruption affects only one key.
     turn: Arc<Mutex<()>>,
-    /// Held from a rebuild's admission by the guard to its end, so that waiting keys do not use up the limit on deletes.
-    pub(crate) admission: Mutex<()>,
     /// Ends them with their mirror, as if its process had ended.
     pub(crate) ended: CancellationToken,
 }
 
-/// The writes for one key.
-struct Rebuild {
+/// The writes for one key, which no longer need the source. No other rebuild begins while this one exists.
+pub(crate) struct Rebuild {
+    /// The steps of the plan, without those for versions that the source has purged since its listing.
+    pub(crate) steps: Vec<Step>,
+    _turn: OwnedMutexGuard<()>,
     run: Arc<Run>,
     pair: Pair,
     key: String,
@@ -60,11 +61,7 @@ struct Rebuild {
 
 enum Write {
     Remove(Item),
-    /// Its body is the spool's next `pieces`.
-    Append {
-        item: Item,
-        pieces: usize,
-    },
+    Append { item: Item, pieces: Vec<Piece> },
 }
 
 impl Rebuilds {
@@ -78,27 +75,19 @@ impl Rebuilds {
 }
 
 impl Syncer {
-    /// Takes these removals and appends. The target is unchanged if the source fails. `false`: the target has refused a version.
-    pub(crate) async fn rebuild(
-        &self,
-        key: &str,
-        sides: &Sides,
-        steps: &[Step],
-        permit: &Arc<Permit>,
-    ) -> Result<bool> {
-        let turn = self.run.rebuilds.turn.clone().lock_owned().await;
-        let mut rebuild = self.prepare_rebuild(key, sides, steps, permit).await?;
-        rebuild.check_room().await?;
-        // The source may have changed while it was read.
-        self.progress.cover().await?;
-        self.progress.follow_config().await?;
+    /// Carries a prepared rebuild out. `false`: the target has refused a version.
+    pub(crate) async fn rebuild(&self, sides: &Sides, mut rebuild: Rebuild) -> Result<bool> {
+        let key = rebuild.key.clone();
+        let written = Vec::from_iter(rebuild.steps.iter().filter_map(|step| match *step {
+            Step::Append { from } => sides.source[from].written,
+            _ => None,
+        }));
         self.progress.on_changing();
         // The loss of the source ends a pass, and so drops this future. The task goes on.
         let (sender, receiver) = oneshot::channel();
         tokio::spawn(self.run.rebuilds.ended.clone().run_until_cancelled_owned(async move {
-            let _turn = turn;
             if let Err(Err(error)) = sender.send(rebuild.carry_out().await) {
-                let Rebuild { run, pair, key, .. } = rebuild;
+                let Rebuild { run, pair, key, .. } = &rebuild;
                 run.observer.on_failure(&error.about(format_args!("{}/{key}", pair.to)).message);
             }
         }));
@@ -106,11 +95,7 @@ impl Syncer {
         self.progress.on_changing();
         let is_done = is_done?;
         if is_done {
-            let written = steps.iter().filter_map(|step| match *step {
-                Step::Append { from } => sides.source[from].written,
-                _ => None,
-            });
-            written.for_each(|version| self.progress.on_crossed(key, version));
+            written.into_iter().for_each(|version| self.progress.on_crossed(&key, version));
         }
         Ok(is_done)
     }
@@ -147,29 +132,41 @@ impl Syncer {
         Ok(ledger.update(forget).await?.key.is_some())
     }
 
-    async fn prepare_rebuild(
+    /// Reads the versions for these removals and appends, and changes nothing at the target.
+    pub(crate) async fn prepare_rebuild(
         &self,
         key: &str,
         sides: &Sides,
         steps: &[Step],
         permit: &Arc<Permit>,
     ) -> Result<Rebuild> {
+        let turn = self.run.rebuilds.turn.clone().lock_owned().await;
         // The versions that go for good go first, so that the limit on deletes cannot hold the rest of an interrupted rebuild.
         let mut steps = steps.to_vec();
         let removals = steps.iter().take_while(|step| matches!(step, Step::Remove { .. })).count();
         steps[..removals].sort_by_key(|step| matches!(step, Step::Remove { returns: true, .. }));
         let mut spool = SpoolWriter::default();
         let mut writes = VecDeque::new();
-        for step in steps {
-            writes.push_back(match step {
+        let mut taken = VecDeque::new();
+        // The current version is read first, because a busy writer may soon purge it, and no older one may stand in for it.
+        for step in steps.into_iter().rev() {
+            let write = match step {
                 Step::Remove { at, .. } => Write::Remove(sides.target[at].clone()),
-                Step::Append { from } => self.spool_version(key, &sides.source[from], &mut spool).await?,
+                Step::Append { from } => match self.spool_version(key, &sides.source[from], &mut spool).await
+                {
+                    Err(Error { kind: Kind::Changed, .. }) if may_leave_out(sides, from) => continue,
+                    write => write?,
+                },
                 Step::Replace { .. } | Step::Edit { .. } => {
                     unreachable!("a plan has these before its removals")
                 }
-            });
+            };
+            writes.push_front(write);
+            taken.push_front(step);
         }
-        Ok(Rebuild {
+        let rebuild = Rebuild {
+            steps: taken.into(),
+            _turn: turn,
             run: self.run.clone(),
             pair: self.pair.clone(),
             key: key.to_owned(),
@@ -178,11 +175,16 @@ impl Syncer {
             permit: permit.clone(),
             writes,
             spool: spool.finish().await.map_err(spool_error)?,
-        })
+        };
+        rebuild.check_room().await?;
+        // The source may have changed while it was read.
+        self.progress.cover().await?;
+        self.progress.follow_config().await?;
+        Ok(rebuild)
     }
 
     async fn spool_version(&self, key: &str, item: &Item, spool: &mut SpoolWriter) -> Result<Write> {
-        let mut pieces = 0;
+        let mut pieces = Vec::new();
         if item.is_marker() {
             return Ok(Write::Append { item: item.clone(), pieces });
         }
@@ -191,13 +193,18 @@ impl Syncer {
             self.run.source.read((&self.pair.from, key), item).await.map_err(Error::at_source)?;
         self.migration.on_read(&item);
         let mut body = self.run.paced(body, item.size);
-        while let Some(piece) = body.try_next().await.map_err(Error::at_source)? {
-            self.counts.lock().copied_bytes += piece.len() as u64;
-            spool.push(&piece).await.map_err(spool_error)?;
-            pieces += 1;
+        while let Some(bytes) = body.try_next().await.map_err(Error::at_source)? {
+            self.counts.lock().copied_bytes += bytes.len() as u64;
+            pieces.push(spool.push(&bytes).await.map_err(spool_error)?);
         }
         Ok(Write::Append { item, pieces })
     }
+}
+
+/// Whether a rebuild can do without this version, which the source no longer has. If the target has it, the guard must decide.
+fn may_leave_out(sides: &Sides, from: usize) -> bool {
+    let is_current = from + 1 == sides.source.len();
+    !is_current && matches!(sides.effect(Step::Append { from }), Effect::Adds { .. })
 }
 
 impl Rebuild {
@@ -218,7 +225,8 @@ impl Rebuild {
 
     async fn carry_out(&mut self) -> Result<bool> {
         let run = self.run.clone();
-        let (bucket, key) = (self.pair.to.clone(), self.key.clone());
+        let bucket = self.pair.to.clone();
+        let key = self.key.clone();
         let ledger = Ledger { store: &*run.target, bucket: &bucket };
         if ledger.read::<Rebuilding>().await?.key.as_ref() == Some(&key) {
             self.late_writes.fence().await?;
@@ -289,9 +297,11 @@ impl Rebuild {
                 Some(known) => known,
                 None => target.versions(name).await?,
             };
-            let body = stream::try_unfold((&mut self.spool, pieces), async |(spool, left)| match left {
-                0 => Ok(None),
-                _ => Ok(Some((spool.pop().await.map_err(spool_error)?, (spool, left - 1)))),
+            let unread = (&mut self.spool, pieces.into_iter());
+            let body = stream::try_unfold(unread, async |(spool, mut pieces)| {
+                let Some(piece) = pieces.next() else { return Ok(None) };
+                let bytes = spool.read(piece).await.map_err(spool_error)?;
+                Ok(Some((bytes, (spool, pieces))))
             });
             // An upload that it resumed might bring a corrupt file back.
             let place = Place { versions: &known, replaces: false, resumes: false };
