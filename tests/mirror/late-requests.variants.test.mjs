@@ -1,11 +1,13 @@
 // A request of a killed mirror can arrive after the next pass has found both sites equal. It must not change the target then.
 
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Link } from "../harness/link.mjs";
 import { Scope } from "../harness/scope.mjs";
+import { MIB } from "../harness/server.mjs";
 import { until, within } from "../harness/wait.mjs";
 import { altered, anonymousStatus, history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 import { EDIT, PURGE, stallingAt } from "./stalling.mjs";
@@ -248,4 +250,24 @@ test("a follower removes an object that was deleted during its upload, although 
   toTarget.resume();
   await follower.until("it has caught up again", hasCaughtUp);
   assert.equal((await b.object("GET", "plain/key")).status, 404);
+});
+
+test("a comparison does not let a promotion publish a version whose purge waits for a later upload", async (t) => {
+  const { a, b, mirror } = await start(t);
+  await a.put("kept/other", "x");
+  const follower = await mirror.follow("--bandwidth=1M", "--max-deletes=0");
+  await follower.until("it has caught up", async () => (await follower.metric("lag_seconds", "kept")) === 0);
+  const [purged, held] = (await a.s3.listObjectVersions({ Bucket: "kept" })).Versions;
+  await a.put(KEY, randomBytes(100 * MIB));
+  await follower.until("the upload runs", async () => (await follower.metric("copied_bytes_total", "kept")) > 1);
+  await a.s3.deleteObject({ ...NAME, VersionId: purged.VersionId });
+  await setBucket(a, "kept", "versioning = true\npublic_read = true");
+  await follower.until("the settings cross", async () => (await b.cli.run("bucket", "show", "kept")).includes("public_read"));
+  // A held delete starts a comparison. One that passed over the busy key would end within the pause.
+  await a.s3.deleteObject({ Bucket: "kept", Key: held.Key, VersionId: held.VersionId });
+  await sleep(5000);
+
+  await a.stop("SIGKILL");
+  await follower.stop();
+  assert.match(await mirror.exits(4, "--promote", "--held-deletes=apply"), /--loosen-settings/);
 });

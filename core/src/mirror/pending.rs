@@ -15,20 +15,10 @@ pub struct Pending {
     waiting: BTreeMap<String, u64>,
     /// The same keys, oldest first.
     queue: BTreeSet<(u64, String)>,
-    busy: BTreeMap<String, Work>,
+    busy: BTreeMap<String, u64>,
     /// Changes that only the next comparison finds, and those that the running one will.
     unknown_ms: Option<u64>,
     comparing_ms: Option<u64>,
-}
-
-/// The sync of one key.
-#[derive(Debug)]
-struct Work {
-    changed_ms: u64,
-    began_ms: u64,
-    /// A comparison has begun since. The key may have changed unreported after this sync has read it, and the comparison finds it
-    /// equal if it lists the key before this sync's write.
-    is_overtaken: bool,
 }
 
 impl Pending {
@@ -50,33 +40,33 @@ impl Pending {
     }
 
     /// The oldest changed key that no task works on. [`Self::on_ended`] must follow.
-    pub fn begin_next(&mut self, now_ms: u64) -> Option<String> {
+    pub fn begin_next(&mut self) -> Option<String> {
         let (at_ms, key) = self.queue.extract_if(.., |(_, key)| !self.busy.contains_key(key)).next()?;
         self.waiting.remove(&key);
-        self.busy.insert(key.clone(), Work { changed_ms: at_ms, began_ms: now_ms, is_overtaken: false });
+        self.busy.insert(key.clone(), at_ms);
         Some(key)
     }
 
     /// The same for a key that the comparison has found. `false`: a task works on it, so it is queued.
     pub fn begin(&mut self, key: &str, now_ms: u64) -> bool {
-        let at_ms = self.comparing_ms.unwrap_or(now_ms);
-        let is_free = !self.busy.contains_key(key);
+        let (at_ms, is_free) = (self.comparing_ms.unwrap_or(now_ms), !self.busy.contains_key(key));
         if is_free {
-            self.busy.insert(key.into(), Work { changed_ms: at_ms, began_ms: now_ms, is_overtaken: false });
+            self.busy.insert(key.into(), at_ms);
         } else {
             self.on_changed(key.into(), at_ms);
         }
         is_free
     }
 
+    /// The keys that tasks work on. A task may still write what it has read before a comparison began, although the listings agree.
+    pub fn busy_keys(&self) -> BTreeSet<String> {
+        self.busy.keys().cloned().collect()
+    }
+
     /// The work on a key has ended.
     pub fn on_ended(&mut self, key: &str, is_synced: bool) {
-        let Some(work) = self.busy.remove(key) else { return };
-        if work.is_overtaken {
-            self.on_changed(key.into(), work.began_ms);
-        }
-        if !is_synced {
-            self.on_missed(work.changed_ms);
+        if let Some(at_ms) = self.busy.remove(key).filter(|_| !is_synced) {
+            self.on_missed(at_ms);
         }
     }
 
@@ -88,9 +78,6 @@ impl Pending {
     /// A comparison begins.
     pub fn on_comparing(&mut self) {
         self.comparing_ms = self.unknown_ms.take();
-        for work in self.busy.values_mut() {
-            work.is_overtaken = true;
-        }
     }
 
     /// It has ended.
@@ -103,7 +90,7 @@ impl Pending {
     /// `None`: every known change is applied.
     pub fn oldest_ms(&self) -> Option<u64> {
         let others = [self.queue.first().map(|(at_ms, _)| *at_ms), self.unknown_ms, self.comparing_ms];
-        self.busy.values().map(|work| work.changed_ms).chain(others.into_iter().flatten()).min()
+        self.busy.values().copied().chain(others.into_iter().flatten()).min()
     }
 }
 
@@ -112,44 +99,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_synced_again_if_a_comparison_began_during_its_sync() {
-        let mut pending = Pending::default();
-        pending.on_changed("a".into(), 1);
-        pending.begin_next(2);
-        pending.on_missed(3);
-        pending.on_comparing();
-        pending.on_compared(true);
-        pending.on_ended("a", true);
-        assert_eq!(pending.oldest_ms(), Some(2));
-        assert_eq!(pending.begin_next(4).as_deref(), Some("a"));
-        pending.on_ended("a", true);
-        assert_eq!(pending.oldest_ms(), None);
-    }
-
-    #[test]
     fn an_older_change_of_a_waiting_key_counts_from_its_own_time() {
         let mut pending = Pending::default();
         pending.on_missed(1);
         pending.on_comparing();
         pending.on_changed("a".into(), 2);
-        pending.begin_next(5);
+        pending.begin_next();
         pending.on_changed("a".into(), 3);
         assert!(!pending.begin("a", 4));
         pending.on_compared(true);
         pending.on_ended("a", true);
         assert_eq!(pending.oldest_ms(), Some(1));
-        assert_eq!(pending.begin_next(5).as_deref(), Some("a"));
+        assert_eq!(pending.begin_next().as_deref(), Some("a"));
         pending.on_ended("a", true);
-        assert_eq!((pending.begin_next(5), pending.oldest_ms()), (None, None));
+        assert_eq!((pending.begin_next(), pending.oldest_ms()), (None, None));
     }
 
     #[test]
     fn a_change_counts_until_it_is_applied_whoever_does_that() {
         let mut pending = Pending::default();
         pending.on_changed("a".into(), 1);
-        assert_eq!(pending.begin_next(5).as_deref(), Some("a"));
+        assert_eq!(pending.begin_next().as_deref(), Some("a"));
         pending.on_changed("a".into(), 2);
-        assert_eq!((pending.begin_next(5), pending.oldest_ms()), (None, Some(1)));
+        assert_eq!((pending.begin_next(), pending.oldest_ms()), (None, Some(1)));
         pending.on_ended("a", false);
         for (is_complete, oldest_ms) in [(false, 1), (true, 2)] {
             assert!(pending.needs_comparison());

@@ -1,6 +1,6 @@
 //! Syncs the keys of one bucket that may differ: those that a merge of both listings finds, and those that its [`Watch`] reports.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::ready;
 use std::time::Duration;
@@ -47,8 +47,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(crate) struct Bucket {
     pub(crate) syncer: Syncer,
     pub(crate) watch: Watch,
-    /// A comparison waits to hear whether the watch's next sync of this key succeeds.
-    awaited: Mutex<Option<(String, oneshot::Sender<bool>)>>,
+    /// A comparison waits for the outcome of the watch's next sync of these keys.
+    awaited: Mutex<BTreeMap<String, oneshot::Sender<Result<Outcome>>>>,
     /// When the last comparison began to fence late writes.
     fenced_ms: Mutex<u64>,
     compare_at: Mutex<Instant>,
@@ -199,21 +199,13 @@ impl Bucket {
 
     /// Syncs one key ahead of a comparison, which meets it again if it fails. Answers whether the target has all its versions.
     async fn complete(&self, key: String, mode: Mode) -> Result<bool> {
-        // The watch may keep a busy key forever, so its next sync counts too.
-        let (sender, mut receiver) = oneshot::channel();
-        *self.awaited.lock() = Some((key.clone(), sender));
-        while !self.watch.pending.lock().begin(&key, self.syncer.run.now_ms()) {
-            if let Ok(answer) = timeout(PAUSE_MIN, &mut receiver).await {
-                return Ok(answer == Ok(true));
-            }
-        }
-        match self.sync(key, None, mode).await {
+        match self.sync_or_await(key, None, mode).await {
             Err(error) if error.kind.stops_run() => Err(error),
             outcome => Ok(is_synced(&outcome)),
         }
     }
 
-    /// A follower's comparison leaves busy keys to the watch, so only its lag tells that all have crossed.
+    /// A follower's comparison moves only the horizon's settings. [`Self::move_horizon`] moves the rest.
     async fn save_horizon(&self, tally: &Tally, sample: Sample) -> Result<()> {
         let Syncer { run, progress, .. } = &self.syncer;
         progress.save_recent().await?;
@@ -231,7 +223,7 @@ impl Bucket {
         progress.reach(sample, reached).await
     }
 
-    /// Merges both listings, and syncs the keys that differ.
+    /// Merges both listings, and syncs the keys that differ and those that the watch was working on.
     pub(crate) async fn compare(&self, mode: Mode) -> Result<Tally> {
         let Syncer { run, pair, counts, .. } = &self.syncer;
         let _turn = run.comparisons.acquire().await;
@@ -240,6 +232,7 @@ impl Bucket {
         let mut outages = 0;
         let ended = Mutex::new(None);
         let unlisted = Mutex::new(run.options.more_keys.get(&pair.from).cloned().unwrap_or_default());
+        let busy = Mutex::new(self.watch.pending.lock().busy_keys());
         // After an error the keys in flight still finish, or they would stay busy.
         let keys = Sides::list(run, pair)
             .take_while(|_| ready(ended.lock().is_none()))
@@ -253,15 +246,20 @@ impl Bucket {
             self.syncer.on_seen(&key, &sides);
             self.syncer.migration.on_listed(&key, &sides);
             unlisted.lock().remove(&key);
-            let is_due = sides.differ() && self.watch.pending.lock().begin(&key, run.now_ms());
-            ready(is_due.then(|| self.sync(key, Some(sides).filter(Sides::is_new_object), mode).boxed()))
+            let was_busy = busy.lock().remove(&key);
+            let is_due = was_busy || sides.differ();
+            let listed = Some(sides).filter(|sides| sides.is_new_object() && !was_busy);
+            ready(is_due.then(|| self.sync_or_await(key, listed, mode).boxed()))
         });
-        let named = stream::once(async { stream::iter(std::mem::take(&mut *unlisted.lock())) }).flatten();
-        let named = named.boxed().filter_map(|key: String| {
-            let is_due = ended.lock().is_none() && self.watch.pending.lock().begin(&key, run.now_ms());
-            ready(is_due.then(|| self.sync(key, None, mode).boxed()))
+        let others = stream::once(async {
+            let mut keys = std::mem::take(&mut *unlisted.lock());
+            keys.append(&mut busy.lock());
+            stream::iter(keys)
         });
-        let mut outcomes = differing.chain(named).buffer_unordered(KEYS_MAX).boxed();
+        let others = others.flatten().boxed().filter_map(|key: String| {
+            ready(ended.lock().is_none().then(|| self.sync_or_await(key, None, mode).boxed()))
+        });
+        let mut outcomes = differing.chain(others).buffer_unordered(KEYS_MAX).boxed();
         while let Some(outcome) = outcomes.next().await {
             outages =
                 if matches!(outcome, Err(Error { kind: Kind::Unavailable, .. })) { outages + 1 } else { 0 };
@@ -361,6 +359,26 @@ impl Bucket {
         Ok(())
     }
 
+    /// Syncs a key for a comparison. The watch may keep a busy key forever, so its next sync counts too.
+    async fn sync_or_await(&self, key: String, listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
+        let begin = || self.watch.pending.lock().begin(&key, self.syncer.run.now_ms());
+        if begin() {
+            return self.sync(key, listed, mode).await;
+        }
+        let (sender, mut receiver) = oneshot::channel();
+        self.awaited.lock().insert(key.clone(), sender);
+        loop {
+            if let Ok(outcome) = timeout(PAUSE_MIN, &mut receiver).await {
+                return outcome.expect("the watch answers, or ends together with the comparison");
+            }
+            // The watch's queue may have had no room for the key.
+            if self.awaited.lock().contains_key(&key) && begin() {
+                self.awaited.lock().remove(&key);
+                return self.sync(key, None, mode).await;
+            }
+        }
+    }
+
     async fn sync(&self, key: String, listed: Option<Sides>, mode: Mode) -> Result<Outcome> {
         let outcome = self.syncer.sync(&key, listed, mode).await;
         self.watch.pending.lock().on_ended(&key, is_synced(&outcome));
@@ -370,7 +388,7 @@ impl Bucket {
     /// Syncs a key that the watch has reported. If another mirror may still write what the key held before, the change counts towards
     /// the lag until a comparison has fenced that mirror.
     async fn sync_reported(&self, key: String) -> Result<Outcome> {
-        let awaited = self.awaited.lock().take_if(|(awaited, _)| *awaited == key);
+        let awaited = self.awaited.lock().remove(&key);
         let fenced_ms = *self.fenced_ms.lock();
         let may_be_undone = self.syncer.late_writes.are_possible().await;
         let outcome = match &may_be_undone {
@@ -385,15 +403,15 @@ impl Bucket {
         }
         pending.on_ended(&key, is_synced(&outcome));
         drop(pending);
-        if let Some((_, sender)) = awaited {
-            sender.send(is_synced(&outcome)).ok();
+        if let Some(sender) = awaited {
+            sender.send(outcome.clone()).ok();
         }
         self.on_outcome(&key, outcome)
     }
 
     fn on_outcome(&self, key: &str, outcome: Result<Outcome>) -> Result<Outcome> {
         self.watch.has_keys.notify_one();
-        if matches!(outcome, Ok(Outcome::Differed)) {
+        if matches!(outcome, Ok(Outcome::Differed | Outcome::Held(_))) {
             key.clone_into(&mut self.last_differed.lock());
         }
         if let Err(error) = &outcome
@@ -418,7 +436,7 @@ impl Bucket {
         let mut running = FuturesUnordered::new();
         loop {
             while running.len() < KEYS_MAX
-                && let Some(key) = self.watch.pending.lock().begin_next(self.syncer.run.now_ms())
+                && let Some(key) = self.watch.pending.lock().begin_next()
             {
                 running.push(self.sync_reported(key).boxed());
             }
