@@ -182,7 +182,13 @@ impl Guard {
             state.spent += count;
         }
         self.save().await?;
-        Ok(Some(self.state.lock().stored.budget))
+        // The save has also read what other mirrors have used.
+        let charged = self.state.lock().stored.budget;
+        let limit = charged.limit(self.state.lock().target_versions);
+        if count > 0 && charged.used() > limit {
+            return self.refund(count, charged).await.map(|()| None);
+        }
+        Ok(Some(charged))
     }
 
     /// Gives back deletes that were not made. `charged` is the answer of [`Self::charge`].
