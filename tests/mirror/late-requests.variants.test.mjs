@@ -9,7 +9,7 @@ import { Link } from "../harness/link.mjs";
 import { Scope } from "../harness/scope.mjs";
 import { MIB } from "../harness/server.mjs";
 import { until, within } from "../harness/wait.mjs";
-import { altered, anonymousStatus, history, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+import { altered, anonymousStatus, history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
 import { EDIT, PURGE, stallingAt } from "./stalling.mjs";
 
 const KEY = "kept/key";
@@ -270,4 +270,35 @@ test("a comparison does not let a promotion publish a version whose purge waits 
   await a.stop("SIGKILL");
   await follower.stop();
   assert.match(await mirror.exits(4, "--promote", "--held-deletes=apply"), /--loosen-settings/);
+});
+
+test("a null version that is overwritten during a pass does not give its date to other versions", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const setVersioning = (Status) => a.s3.putBucketVersioning({ Bucket: "kept", VersioningConfiguration: { Status } });
+  await a.put(KEY, "old null");
+  await setVersioning("Enabled");
+  await a.put(KEY, "numbered");
+  await setVersioning("Suspended");
+  const link = await stallingAt(a, /key.{1,40}null/s);
+  const pass = new Mirror(a.scope, link.side, b).spawn();
+  await within(300_000, "the read of the null version is held up", link.stalled);
+  await a.put(KEY, "new null");
+  link.resume();
+  assert.equal(await within(300_000, pass.name, pass.exited), 0);
+  assert.deepEqual(await versions(b, "kept"), await versions(a, "kept"));
+});
+
+test("a follower holds a delete once a pass beside it has used up the limit", async (t) => {
+  const { a, b, mirror } = await start(t);
+  for (const key of ["first", "second", "stays"]) await a.put(`plain/${key}`, "x");
+  const follower = await mirror.follow("--max-deletes=1");
+  const hasCaughtUp = async () => (await follower.metric("lag_seconds", "plain")) === 0;
+  await follower.until("it has caught up", hasCaughtUp);
+  follower.kill("SIGSTOP");
+  await a.object("DELETE", "plain/first");
+  await mirror.exits(0, "--max-deletes=1");
+  await a.object("DELETE", "plain/second");
+  follower.kill("SIGCONT");
+  await follower.until("it holds the delete", async () => (await follower.metric("held_deletes", "plain")) === 1);
+  assert.equal((await b.object("GET", "plain/second")).status, 200);
 });

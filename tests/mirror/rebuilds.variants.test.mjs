@@ -224,15 +224,18 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     assert(Versions.some((version) => version.VersionId === VersionId), pass.stderr);
   });
 
-  for (const kept of [1, 5]) {
-    test(`is begun although the source keeps only its ${kept} newest small versions of the key`, async (t) => {
-      const { source, target, mirror } = await failback(t);
+  for (const [purged, newCount, sharedCount] of [["its newest version", 1, 0], ["recent versions", 5, 0], ["versions that both sites have", 1, 90]]) {
+    test(`is begun although the source keeps purging ${purged}`, async (t) => {
+      const { source, target, mirror } = await failback(t, sharedCount);
       const name = { Bucket: "kept", Key: "key" };
+      const { Versions } = await source.s3.listObjectVersions({ Bucket: "kept" });
+      // This writer purges from the oldest end, where the large version is.
+      if (sharedCount > 0) await source.s3.deleteObject({ ...name, VersionId: Versions.pop().VersionId });
+      const purgeable = Versions.reverse().slice(0, sharedCount).map((version) => version.VersionId);
       const { VersionId } = await source.s3.putObject({ ...name, Body: randomBytes(2 * MIB) });
-      const purgeable = [];
       const putSmall = async () => purgeable.push((await source.s3.putObject({ ...name, Body: "small" })).VersionId);
-      while (purgeable.length < kept) await putSmall();
-      // Reading the history takes seconds, in which the writer replaces all its small versions.
+      while (purgeable.length < sharedCount + newCount) await putSmall();
+      // Reading the history takes seconds, in which the writer purges several versions.
       const pass = mirror.spawn("--overwrite", "--bandwidth=4M");
       const hasCrossed = async () => (await target.s3.listObjectVersions({ Bucket: "kept" })).Versions?.some((it) => it.VersionId === VersionId);
       for (let round = 0; round < 1000 && pass.status === undefined && !(await hasCrossed()); round++) {

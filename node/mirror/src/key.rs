@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use holdfast_core::mirror::{DeleteBudget, Losses, Removals, Step, Trace, rebuild_start};
+use holdfast_core::versions::VersionId;
 use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
 
@@ -20,7 +21,7 @@ use crate::report::{Action, Change, Counts};
 use crate::run::{Pair, Run, Skip, unix_ms};
 use crate::sharing::{Shared, has_moved, is_live};
 use crate::sides::{Effect, Sides};
-use crate::store::{Place, Stamp};
+use crate::store::{Body, Place, Stamp};
 use crate::takeover::Takeover;
 
 /// Of one key in a row. After them it is left to the next comparison.
@@ -251,8 +252,9 @@ impl Syncer {
         losses: Losses,
         earlier: &'a mut Option<Admitted>,
     ) -> Option<&'a mut Admitted> {
-        let is_repeated = earlier.as_ref().is_some_and(|it| it.losses == losses && it.target == sides.target);
-        let is_admitted = is_repeated || self.guard.admit(losses);
+        let covers =
+            |earlier: &Admitted| earlier.target == sides.target && earlier.losses.without(losses).is_some();
+        let is_admitted = earlier.as_ref().is_some_and(covers) || self.guard.admit(losses);
         is_admitted.then(|| earlier.insert(Admitted { losses, target: sides.target.clone(), charged: None }))
     }
 
@@ -352,7 +354,7 @@ impl Syncer {
                 };
                 let place =
                     Place { versions: &known, replaces: matches!(step, Step::Replace { .. }), resumes };
-                let copy = self.copy(key, &sides.source[from], place, permit.stamp());
+                let copy = self.copy(key, sides, from, place, permit.stamp());
                 let Some(copy) = permit.during(copy, recheck).await? else { return Ok(false) };
                 known.push(copy);
                 *versions = Some(known);
@@ -380,12 +382,20 @@ impl Syncer {
         self.progress.cover().await
     }
 
-    async fn copy(&self, key: &str, item: &Item, place: Place<'_>, stamp: Stamp) -> Result<Option<Item>> {
+    async fn copy(
+        &self,
+        key: &str,
+        sides: &Sides,
+        from: usize,
+        place: Place<'_>,
+        stamp: Stamp,
+    ) -> Result<Option<Item>> {
+        let item = &sides.source[from];
         let _memory = self.run.admit(item.size).await;
         let covered = item.written;
         let (item, body) = match item.is_marker() {
             true => (item.clone(), stream::empty().boxed()),
-            false => self.run.source.read((&self.pair.from, key), item).await.map_err(Error::at_source)?,
+            false => self.read_version(key, sides, from).await?,
         };
         self.migration.on_read(&item);
         if item.written != covered {
@@ -404,6 +414,26 @@ impl Syncer {
             Err(Error { kind: Kind::Changed, .. }) => Ok(None),
             copy => copy.map(Some).map_err(Error::at_target),
         }
+    }
+
+    /// Opens a version of the source. A null version that was written again since the listing has moved to the top of the history.
+    /// In its old place, it would give its date to all versions above it.
+    pub(crate) async fn read_version<'a>(
+        &'a self,
+        key: &'a str,
+        sides: &Sides,
+        from: usize,
+    ) -> Result<(Item, Body<'a>)> {
+        let listed = &sides.source[from];
+        let (item, body) =
+            self.run.source.read((&self.pair.from, key), listed).await.map_err(Error::at_source)?;
+        let is_current = from + 1 == sides.source.len();
+        // An S3 store's listings and reads give times of different precision, and its reads are conditional.
+        let is_rewritten = self.run.source.is_cluster() && item.modified_unix_ms > listed.modified_unix_ms;
+        if listed.id == Some(VersionId::Null) && is_rewritten && !is_current {
+            return Err(Kind::Changed.because("its null version was written again").at_source());
+        }
+        Ok((item, body))
     }
 
     async fn report(&self, attempt: &Attempt<'_>, effect: Effect<'_>, done: bool) -> Result<()> {

@@ -146,26 +146,38 @@ impl Syncer {
         let removals = steps.iter().take_while(|step| matches!(step, Step::Remove { .. })).count();
         steps[..removals].sort_by_key(|step| matches!(step, Step::Remove { returns: true, .. }));
         let mut spool = SpoolWriter::default();
+        // A busy writer may soon purge the current version, and no older one may stand in for it. So that one is read first.
+        let current = sides.source.len().saturating_sub(1);
+        let mut current_write = None;
+        if steps.contains(&Step::Append { from: current }) {
+            current_write = Some(self.spool_version(key, sides, current, &mut spool).await?);
+        }
         let mut writes = VecDeque::new();
-        let mut taken = VecDeque::new();
-        // The current version is read first, because a busy writer may soon purge it, and no older one may stand in for it.
-        for step in steps.into_iter().rev() {
+        let mut taken = Vec::new();
+        for step in steps {
             let write = match step {
                 Step::Remove { at, .. } => Write::Remove(sides.target[at].clone()),
-                Step::Append { from } => match self.spool_version(key, &sides.source[from], &mut spool).await
-                {
-                    Err(Error { kind: Kind::Changed, .. }) if may_leave_out(sides, from) => continue,
+                Step::Append { from } if from == current => {
+                    current_write.take().expect("a plan adds a version once")
+                }
+                Step::Append { from } => match self.spool_version(key, sides, from, &mut spool).await {
+                    // The source has purged it since. If the target has it too, the guard must first decide on that loss.
+                    Err(Error { kind: Kind::Changed, .. })
+                        if matches!(sides.effect(step), Effect::Adds { .. }) =>
+                    {
+                        continue;
+                    }
                     write => write?,
                 },
                 Step::Replace { .. } | Step::Edit { .. } => {
                     unreachable!("a plan has these before its removals")
                 }
             };
-            writes.push_front(write);
-            taken.push_front(step);
+            writes.push_back(write);
+            taken.push(step);
         }
         let rebuild = Rebuild {
-            steps: taken.into(),
+            steps: taken,
             _turn: turn,
             run: self.run.clone(),
             pair: self.pair.clone(),
@@ -183,14 +195,20 @@ impl Syncer {
         Ok(rebuild)
     }
 
-    async fn spool_version(&self, key: &str, item: &Item, spool: &mut SpoolWriter) -> Result<Write> {
+    async fn spool_version(
+        &self,
+        key: &str,
+        sides: &Sides,
+        from: usize,
+        spool: &mut SpoolWriter,
+    ) -> Result<Write> {
+        let item = &sides.source[from];
         let mut pieces = Vec::new();
         if item.is_marker() {
             return Ok(Write::Append { item: item.clone(), pieces });
         }
         let _memory = self.run.admit(item.size).await;
-        let (item, body) =
-            self.run.source.read((&self.pair.from, key), item).await.map_err(Error::at_source)?;
+        let (item, body) = self.read_version(key, sides, from).await?;
         self.migration.on_read(&item);
         let mut body = self.run.paced(body, item.size);
         while let Some(bytes) = body.try_next().await.map_err(Error::at_source)? {
@@ -199,12 +217,6 @@ impl Syncer {
         }
         Ok(Write::Append { item, pieces })
     }
-}
-
-/// Whether a rebuild can do without this version, which the source no longer has. If the target has it, the guard must decide.
-fn may_leave_out(sides: &Sides, from: usize) -> bool {
-    let is_current = from + 1 == sides.source.len();
-    !is_current && matches!(sides.effect(Step::Append { from }), Effect::Adds { .. })
 }
 
 impl Rebuild {
