@@ -159,7 +159,7 @@ impl Bucket {
         let compared = Compared {
             has_gaps: tally.has_gaps,
             has_failures: tally.failed > 0,
-            has_held_overwrites: tally.losses.grave > 0,
+            has_held_overwrites: tally.holds_more_than_deletes(),
             is_done: tally.is_done(),
         };
         let verdict = migration.end(settings, compared).await?;
@@ -169,7 +169,11 @@ impl Bucket {
         let hold = guard.verdict(tally.losses, tally.target_versions).await?;
         tally.is_held = hold.is_some();
         if !run.options.dry_run {
-            guard.record(tally.losses, hold, (!tally.has_gaps).then_some(first_page)).await?;
+            let first_page = tally.accounts_for_every_key().then_some(first_page);
+            if first_page.is_some() {
+                guard.keep_held(&tally.failed_keys).await?;
+            }
+            guard.record(tally.losses, hold, first_page).await?;
             self.tolerate(self.save_horizon(&tally, sample).await)?;
             if tally.failed == 0 {
                 let ledger = Ledger { store: &*run.target, bucket: &pair.to };
@@ -210,8 +214,8 @@ impl Bucket {
         let Syncer { run, progress, .. } = &self.syncer;
         progress.save_recent().await?;
         progress.save().await?;
-        // A held overwrite is not among the held deletes, so later settings must not count for the object that it spares.
-        let reached = if tally.failed > 0 || tally.losses.grave > 0 || tally.is_beside_rebuild() {
+        // A held write is not among the held deletes, so later settings must not count for the object that it spares.
+        let reached = if tally.failed > 0 || tally.holds_more_than_deletes() || tally.is_beside_rebuild() {
             return Ok(());
         } else if tally.losses.all > 0 || run.options.follows {
             Reached::Deletes
@@ -233,6 +237,9 @@ impl Bucket {
         let ended = Mutex::new(None);
         let unlisted = Mutex::new(run.options.more_keys.get(&pair.from).cloned().unwrap_or_default());
         let busy = Mutex::new(self.watch.pending.lock().busy_keys());
+        let sync = |key: String, listed| {
+            self.sync_or_await(key.clone(), listed, mode).map(|outcome| (key, outcome)).boxed()
+        };
         // After an error the keys in flight still finish, or they would stay busy.
         let keys = Sides::list(run, pair)
             .take_while(|_| ready(ended.lock().is_none()))
@@ -249,18 +256,19 @@ impl Bucket {
             let was_busy = busy.lock().remove(&key);
             let is_due = was_busy || sides.differ();
             let listed = Some(sides).filter(|sides| sides.is_new_object() && !was_busy);
-            ready(is_due.then(|| self.sync_or_await(key, listed, mode).boxed()))
+            ready(is_due.then(|| sync(key, listed)))
         });
         let others = stream::once(async {
             let mut keys = std::mem::take(&mut *unlisted.lock());
             keys.append(&mut busy.lock());
             stream::iter(keys)
         });
-        let others = others.flatten().boxed().filter_map(|key: String| {
-            ready(ended.lock().is_none().then(|| self.sync_or_await(key, None, mode).boxed()))
-        });
+        let others = others
+            .flatten()
+            .boxed()
+            .filter_map(|key: String| ready(ended.lock().is_none().then(|| sync(key, None))));
         let mut outcomes = differing.chain(others).buffer_unordered(KEYS_MAX).boxed();
-        while let Some(outcome) = outcomes.next().await {
+        while let Some((key, outcome)) = outcomes.next().await {
             outages =
                 if matches!(outcome, Err(Error { kind: Kind::Unavailable, .. })) { outages + 1 } else { 0 };
             tally.has_gaps |= outages > 0;
@@ -268,10 +276,13 @@ impl Bucket {
                 Ok(Outcome::Equal) => {}
                 Ok(Outcome::Differed) => tally.differed += 1,
                 Ok(Outcome::Kept) => tally.kept += 1,
-                Ok(Outcome::Held(losses)) => tally.losses.add(losses),
+                Ok(Outcome::Held { losses, has_writes }) => {
+                    tally.losses.add(losses);
+                    tally.has_held_writes |= has_writes;
+                }
                 Err(error) if error.kind.stops_run() => return Err(error),
                 Err(error) if outages >= KEYS_MAX => *ended.lock() = Some(error),
-                Err(_) => tally.failed += 1,
+                Err(_) => tally.on_failed(key),
             }
         }
         drop(outcomes);
@@ -411,7 +422,7 @@ impl Bucket {
 
     fn on_outcome(&self, key: &str, outcome: Result<Outcome>) -> Result<Outcome> {
         self.watch.has_keys.notify_one();
-        if matches!(outcome, Ok(Outcome::Differed | Outcome::Held(_))) {
+        if matches!(outcome, Ok(Outcome::Differed | Outcome::Held { .. })) {
             key.clone_into(&mut self.last_differed.lock());
         }
         if let Err(error) = &outcome

@@ -1,5 +1,6 @@
 //! Weighs each loss of one bucket against the source's evidence, and keeps the budget and the held deletes at the target.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::TryStreamExt as _;
@@ -206,12 +207,8 @@ impl Guard {
     /// Records the deletes among these steps for a promotion. They replace the key's earlier ones, whose versions the source may
     /// have restored.
     pub(crate) async fn hold(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<()> {
-        let deletes = steps.iter().filter_map(|step| match sides.effect(*step) {
-            Effect::Removes { old } => Some((old, false)),
-            Effect::Overwrites { old, new } if new.is_marker() => Some((old, true)),
-            _ => None,
-        });
-        let (deletes, closing) = Held::group(key, deletes);
+        let deletes = steps.iter().filter_map(|step| sides.effect(*step).as_delete());
+        let (deletes, closing) = Held::group(key, deletes, sides.needs_marker(steps));
         let may_be_restored = !sides.source.is_empty() && !sides.target.is_empty();
         {
             let mut state = self.state.lock();
@@ -222,6 +219,29 @@ impl Guard {
         }
         let is_page_full = self.state.lock().held.len() >= PAGE_ENTRIES_MAX;
         if is_page_full { self.save().await } else { Ok(()) }
+    }
+
+    /// Records again the held deletes of these keys. A comparison has failed for them, and is about to replace the earlier pages.
+    pub(crate) async fn keep_held(&self, keys: &BTreeSet<String>) -> Result<()> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let _alone = self.saving.lock().await;
+        let pages = self.state.lock().stored.held.clone();
+        let mut kept = Vec::new();
+        for number in pages {
+            let page: Vec<Held> = self.ledger().read_page(number).await?;
+            kept.extend(page.into_iter().filter(|held| keys.contains(&held.key)));
+        }
+        // Closing entries alone would be carried on forever.
+        if kept.iter().all(Held::is_closing) {
+            return Ok(());
+        }
+        let mut state = self.state.lock();
+        state.has_held_lately = true;
+        // The unsaved entries are newer.
+        state.held.splice(..0, kept);
+        Ok(())
     }
 
     /// Stores the budget and the held deletes. Concurrent calls share a write.

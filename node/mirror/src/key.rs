@@ -43,8 +43,11 @@ pub(crate) enum Mode {
 pub(crate) enum Outcome {
     Equal,
     Differed,
-    /// These losses are still to be made.
-    Held(Losses),
+    /// These losses are still to be made. With `has_writes`, steps that are no deletes wait behind them.
+    Held {
+        losses: Losses,
+        has_writes: bool,
+    },
     /// A link or grant stays revoked.
     Kept,
 }
@@ -242,7 +245,8 @@ impl Syncer {
             let asked_about = if weighed.losses.budgeted > 0 { guarded } else { &[] };
             self.guard.hold(key, sides, asked_about).await?;
         }
-        Ok(Some(Outcome::Held(weighed.losses)))
+        let has_writes = guarded.iter().any(|step| sides.effect(*step).as_delete().is_none());
+        Ok(Some(Outcome::Held { losses: weighed.losses, has_writes }))
     }
 
     /// An attempt that has changed nothing passes its admission on. Otherwise the next would be held, which would hide the error.

@@ -90,6 +90,9 @@ pub(crate) struct Held {
     pub(crate) group: String,
     /// A delete marker has taken its place, as it does while versioning is suspended.
     pub(crate) leaves_marker: bool,
+    /// Later writes to the key wait behind the delete. Without them, a delete marker must hide the versions that remain.
+    #[serde(default)]
+    pub(crate) needs_marker: bool,
 }
 
 /// The key of a link or grant that the source has, and the target has revoked.
@@ -259,11 +262,20 @@ impl Ledger<'_> {
 impl Held {
     /// The entries for the held deletes of a key, each with whether it leaves a marker, and the entry that closes them. That one
     /// is stored last, so that a crash between two pages cancels no delete that is still held.
-    pub(crate) fn group<'a>(key: &str, deletes: impl Iterator<Item = (&'a Item, bool)>) -> (Vec<Self>, Self) {
+    pub(crate) fn group<'a>(
+        key: &str,
+        deletes: impl Iterator<Item = (&'a Item, bool)>,
+        needs_marker: bool,
+    ) -> (Vec<Self>, Self) {
         let deletes = Vec::from_iter(deletes.map(|(old, leaves_marker)| (Self::copy_id(old), leaves_marker)));
-        let group = short_hash(&serde_json::json!(deletes));
-        let entry =
-            |(copy, leaves_marker)| Self { key: key.to_owned(), copy, group: group.clone(), leaves_marker };
+        let group = short_hash(&serde_json::json!([deletes, needs_marker]));
+        let entry = |(copy, leaves_marker)| Self {
+            key: key.to_owned(),
+            copy,
+            group: group.clone(),
+            leaves_marker,
+            needs_marker,
+        };
         (deletes.into_iter().map(entry).collect(), entry((String::new(), false)))
     }
 

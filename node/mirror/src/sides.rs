@@ -46,6 +46,17 @@ pub(crate) enum Effect<'a> {
     Moves,
 }
 
+impl<'a> Effect<'a> {
+    /// The version that it deletes, and whether a delete marker takes its place.
+    pub(crate) fn as_delete(self) -> Option<(&'a Item, bool)> {
+        match self {
+            Self::Removes { old } => Some((old, false)),
+            Self::Overwrites { old, new } if new.is_marker() => Some((old, true)),
+            _ => None,
+        }
+    }
+}
+
 impl Sides {
     /// The target first: what it has and the source then lacks was removed there.
     pub(crate) async fn read(run: &Run, pair: &Pair, key: &str) -> Result<Self> {
@@ -179,6 +190,15 @@ impl Sides {
     /// Whether the source's current object is an older write than this version of the target.
     pub(crate) fn goes_back_from(&self, copy: &Item) -> bool {
         self.source.last().is_some_and(|top| !top.is_marker() && top.modified_unix_ms < copy.modified_unix_ms)
+    }
+
+    /// Whether the deletes among these steps, without their appends, would leave a version current that the source has deleted, or
+    /// make an older one current.
+    pub(crate) fn needs_marker(&self, steps: &[Step]) -> bool {
+        let has_appends = steps.iter().any(|step| matches!(step, Step::Append { .. }));
+        let removes_current =
+            |step: &Step| matches!(*step, Step::Remove { at, returns: false } if at + 1 == self.target.len());
+        has_appends && (self.source.last().is_some_and(Item::is_marker) || steps.iter().any(removes_current))
     }
 
     pub(crate) fn steps(&self, removals: Removals) -> Vec<Step> {

@@ -75,16 +75,24 @@ impl Promotion<'_> {
     ) -> Result<u64> {
         let versions = self.target.versions(name).await?;
         let mut count = 0;
+        if self.held_deletes == Some(HeldDeletes::Apply) && needs_marker(&versions, held) {
+            if deletes {
+                let place = Place { versions: &versions, replaces: false, resumes: false };
+                self.target
+                    .write(name, Item { id: None, ..new_marker() }, stream::empty().boxed(), place, None)
+                    .await?;
+            }
+            self.observer.on_notice(&format!(
+                "{bucket}/{key} gets a delete marker: its later changes at the source never crossed, so the versions that remain are outdated"
+            ));
+        }
         // The oldest first, so that no step shows a version that is to go as well.
         for copy in &versions {
             let id = Held::copy_id(copy);
             let Some(held) = held.iter().find(|held| held.copy == id) else { continue };
             if deletes && held.leaves_marker {
-                let object = marker(unix_ms());
-                let item =
-                    Item::saved(VersionId::Null, Head::of(&object), 0, object.hash, object.modified_unix_ms);
                 let place = Place { versions: &versions, replaces: true, resumes: false };
-                self.target.write(name, item, stream::empty().boxed(), place, None).await?;
+                self.target.write(name, new_marker(), stream::empty().boxed(), place, None).await?;
             } else if deletes {
                 self.target.remove(name, copy, None).await?;
             }
@@ -98,6 +106,22 @@ impl Promotion<'_> {
         }
         Ok(count)
     }
+}
+
+/// Whether a version that must not be served would be current after the `held` deletes.
+fn needs_marker(versions: &[Item], held: &[Held]) -> bool {
+    let entry_of = |copy: &Item| {
+        let id = Held::copy_id(copy);
+        held.iter().find(|held| held.copy == id)
+    };
+    let is_asked_for = versions.iter().filter_map(entry_of).any(|held| held.needs_marker);
+    let remaining = versions.iter().rfind(|copy| entry_of(copy).is_none_or(|held| held.leaves_marker));
+    is_asked_for && remaining.is_some_and(|copy| !copy.is_marker() && entry_of(copy).is_none())
+}
+
+fn new_marker() -> Item {
+    let object = marker(unix_ms());
+    Item::saved(VersionId::Null, Head::of(&object), 0, object.hash, object.modified_unix_ms)
 }
 
 /// The entry that closes a [group](Held::group) of held deletes.
