@@ -17,6 +17,9 @@ import { Operator } from "../machines/lab.mjs";
 import { guideFor } from "./guide.mjs";
 import { createSite, following, history, Mirror, setBucket, startSites, versions } from "./sites.mjs";
 
+/** How long the mirror may take to notice that its source is lost. */
+const UNNOTICED_MS_MAX = 3000;
+
 test("the guide fails over with users, keys, links, grants and hooks, and fails back", async (t) => {
   const operator = new Operator(t);
   const [a, b] = [await createSite(operator.scope, "a"), await createSite(operator.scope, "b")];
@@ -119,6 +122,8 @@ test("a site that is lost under load loses only writes within the reported lag",
   isLost = true;
   await a.stop("SIGKILL");
   await load;
+  // The guide promises the lag only after this time. Until then it counts from a change's report, which follows the acknowledgement.
+  await sleep(UNNOTICED_MS_MAX + 100);
   const safeUntilMs = await horizonMs();
   await mirror.exits(0, "--promote");
 
