@@ -4,17 +4,15 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB } from "../harness/server.mjs";
-import { uploadFiles } from "../harness/upload-files.mjs";
 import { until, within } from "../harness/wait.mjs";
 import { LAST_REQUEST, overtaken } from "./overtaking.mjs";
-import { altered, history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
+import { altered, corrupt, history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
 import { PURGE_OF_OLDEST, stallingAt } from "./stalling.mjs";
 
 const KEY = "kept/key";
@@ -47,12 +45,7 @@ async function failback(t, moreVersions) {
 /** The target cannot read its current version. */
 async function repair(t, moreVersions) {
   const { a, b, mirror, last } = await start(t, moreVersions);
-  await b.stop();
-  const path = uploadFiles(b.folder).find((path) => readFileSync(path).includes(last.subarray(0, 32)));
-  const bytes = readFileSync(path);
-  bytes[500_000] ^= 1;
-  writeFileSync(path, bytes, { flag: "r+" });
-  await b.start();
+  await corrupt(b, [last]);
   assertFails(await b.cli.attempt("get", KEY, "read-back"), /integrity/);
   return { source: a, target: b, mirror, flags: [] };
 }

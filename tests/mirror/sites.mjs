@@ -10,6 +10,7 @@ import { createSecrets } from "../harness/cluster.mjs";
 import { freePort } from "../harness/ports.mjs";
 import { forEachNumber, Server } from "../harness/server.mjs";
 import { binary } from "../harness/settings.mjs";
+import { uploadFiles } from "../harness/upload-files.mjs";
 import { until, untilServing, within } from "../harness/wait.mjs";
 import { FOLDER, isolateClients } from "../s3/harness/clients.mjs";
 import { digest, REGION } from "../s3/harness/wire.mjs";
@@ -72,6 +73,18 @@ export async function snapshot(site, executable = binary) {
     }
     await site.start(executable);
   };
+}
+
+/** Flips a bit in the files of these bodies while the site is stopped, so it does not know of it. */
+export async function corrupt(site, bodies) {
+  await site.stop();
+  for (const body of bodies) {
+    const found = uploadFiles(site.folder).map((path) => ({ path, bytes: readFileSync(path) }));
+    const { path, bytes } = found.find(({ bytes }) => bytes.includes(body.subarray(0, 32)));
+    bytes[500_000] ^= 1;
+    writeFileSync(path, bytes, { flag: "r+" });
+  }
+  await site.start();
 }
 
 /** The mirror of a failback between the sites of `startSites`. */

@@ -2,27 +2,13 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
 import { describe, test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, forEachNumber, MIB } from "../harness/server.mjs";
-import { uploadFiles } from "../harness/upload-files.mjs";
-import { anonymousStatus, Mirror, setBucket, startSites, UNCHANGED, versions } from "./sites.mjs";
+import { anonymousStatus, corrupt, Mirror, setBucket, startSites, UNCHANGED, versions } from "./sites.mjs";
 
 const largeBody = () => randomBytes(MIB + 1);
-
-/** Flips a bit in the files of these bodies while the site is stopped, so it does not know of it. */
-async function corrupt(site, bodies) {
-  await site.stop();
-  for (const body of bodies) {
-    const found = uploadFiles(site.folder).map((path) => ({ path, bytes: readFileSync(path) }));
-    const { path, bytes } = found.find(({ bytes }) => bytes.includes(body.subarray(0, 32)));
-    bytes[500_000] ^= 1;
-    writeFileSync(path, bytes, { flag: "r+" });
-  }
-  await site.start();
-}
 
 const read = (site, name, ...flags) => site.cli.attempt("get", name, "read-back", ...flags);
 
