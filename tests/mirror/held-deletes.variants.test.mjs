@@ -1,14 +1,17 @@
-// A promotion that applies held deletes serves nothing that the source had deleted or replaced before them.
+// A promotion that applies held deletes serves nothing that the source had deleted or replaced before them, and deletes nothing
+// that the source has again.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { globSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
-import { MIB } from "../harness/server.mjs";
-import { uploadFiles } from "../harness/upload-files.mjs";
-import { anonymousStatus, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+import { forEachNumber, MIB } from "../harness/server.mjs";
+import { startSides } from "./minio-sides.mjs";
+import { startProxy } from "./s3-store.mjs";
+import { anonymousStatus, corrupt, keysOf, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 
 const KEY = "docs/report";
 const NAME = { Bucket: "docs", Key: "report" };
@@ -73,15 +76,142 @@ test("a held delete outlasts the comparisons that fail for its key", async (t) =
 
   const body = randomBytes(MIB + 1);
   await a.put(KEY, body);
-  await a.stop();
-  const path = uploadFiles(a.folder).find((path) => readFileSync(path).includes(body.subarray(0, 32)));
-  const bytes = readFileSync(path);
-  bytes[500_000] ^= 1;
-  writeFileSync(path, bytes, { flag: "r+" });
-  await a.start();
+  await corrupt(a, [body]);
   for (let round = 0; round < 2; round++) assert.equal((await mirror.pass(1, "--max-deletes=0")).failures, 1);
 
   assert.match(await mirror.exits(4, "--promote"), /has 1 held deletes/);
   await mirror.exits(0, ...APPLY);
   assert.deepEqual(await objectIds(b), [harmless.VersionId]);
+});
+
+test("the source's current version is not hidden, although an older one waits to be added below it", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  await setBucket(a, "docs", PRIVATE);
+  const { VersionId } = await a.s3.putObject({ ...NAME, Body: "old" });
+  await a.put(KEY, "current");
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  await a.s3.deleteObject({ ...NAME, VersionId });
+  await a.put(KEY, "never crossed");
+  const back = reversed(a, b);
+  assert.equal((await back.pass(1, "--overwrite", "--max-deletes=0")).held_deletes, 1);
+
+  assert.doesNotMatch(await back.exits(0, ...APPLY), /delete marker/);
+  assert.equal((await a.object("GET", KEY)).text, "current");
+});
+
+test("an object that was deleted and written again behind a held delete is hidden", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  const setVersioning = (Status) => a.s3.putBucketVersioning({ Bucket: "docs", VersioningConfiguration: { Status } });
+  await a.put(KEY, "null");
+  await setBucket(a, "docs", PRIVATE);
+  const secret = await a.s3.putObject({ ...NAME, Body: "secret" });
+  await mirror.pass();
+  await setVersioning("Suspended");
+  await a.s3.deleteObject(NAME);
+  await setVersioning("Enabled");
+  await a.put(KEY, "redacted");
+  await mirror.exits(1, "--max-deletes=0");
+
+  assert.match(await mirror.exits(0, ...APPLY), /docs\/report gets a delete marker/);
+  assert.deepEqual(await keysOf(b, "docs"), []);
+  assert.deepEqual(await objectIds(b), [secret.VersionId]);
+});
+
+test("a key whose held deletes span two pages is announced once", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  await setBucket(a, "docs", PRIVATE);
+  await a.put(KEY, "deleted");
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  await forEachNumber(401, () => a.put(KEY, "never crossed"), 1);
+  await b.object("DELETE", KEY);
+  const back = reversed(a, b);
+  await back.exits(1, "--overwrite", "--max-deletes=0");
+
+  assert.equal((await back.exits(0, ...APPLY, "--dry-run")).match(/gets a delete marker/g).length, 1);
+});
+
+test("a deleted object that the source has written again is neither deleted nor published unasked", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  await a.put(KEY, "secret");
+  await mirror.pass();
+  await a.object("DELETE", KEY);
+  await setBucket(a, "docs", "public_read = true");
+  await mirror.exits(1, "--max-deletes=0");
+  const body = randomBytes(MIB + 1);
+  await a.put(KEY, body);
+  await corrupt(a, [body]);
+  assert.equal((await mirror.pass(1)).failures, 1);
+
+  assert.match(await mirror.exits(4, ...APPLY), /docs\/report is outdated.*--loosen-settings/s);
+  await mirror.exits(0, ...APPLY, "--loosen-settings");
+  assert.equal((await b.object("GET", KEY)).text, "secret");
+});
+
+test("held deletes end when the source's data returns, although one key keeps failing", async (t) => {
+  const { store, minio, site, inward } = await startSides(t);
+  const mirror = inward("docs");
+  const createBucket = () => minio.s3.createBucket({ Bucket: "docs", ObjectLockEnabledForBucket: true });
+  await createBucket();
+  for (const Key of ["report", "untouched"]) await minio.s3.putObject({ Bucket: "docs", Key, Body: "kept" });
+  await mirror.pass();
+  await store.restart("empty");
+  await createBucket();
+  assert.equal((await mirror.pass(1)).held_deletes, 2);
+
+  await store.restart("data");
+  await minio.s3.putObject({ ...NAME, Body: randomBytes(MIB) });
+  const [part] = globSync(join(store.scope.folder, "data", KEY, "*/part.1"));
+  rmSync(part);
+  assert.equal((await mirror.pass(1)).failures, 1);
+
+  await mirror.exits(0, ...APPLY);
+  assert.deepEqual(await keysOf(site, "docs"), ["report", "untouched"]);
+});
+
+test("a held delete ends although the pass that sees its object again is aborted", async (t) => {
+  const { store, minio, site, inward } = await startSides(t);
+  let choose = () => undefined;
+  const mirror = inward("docs", await startProxy(site.scope, minio, (_method, _key, query) => choose(query)));
+  await minio.s3.createBucket({ Bucket: "docs" });
+  for (const Key of ["report", "second", "third"]) await minio.s3.putObject({ Bucket: "docs", Key, Body: "kept" });
+  await mirror.pass();
+  await store.restart("empty");
+  await minio.s3.createBucket({ Bucket: "docs" });
+  assert.equal((await mirror.pass(1)).held_deletes, 3);
+
+  await store.restart("data");
+  await minio.s3.deleteObject({ Bucket: "docs", Key: "third" });
+  // The comparison reads its last key again. The listing after that asks whether the source is empty.
+  let hasCompared = false;
+  choose = (query) => {
+    hasCompared ||= query.includes("prefix=third");
+    return hasCompared && query.includes("list-type") && !query.includes("prefix=") && "foreign";
+  };
+  assert.match(await mirror.exits(2), /HTTP 405/);
+
+  await mirror.exits(0, ...APPLY);
+  assert.deepEqual(await keysOf(site, "docs"), ["report", "second"]);
+});
+
+test("a held delete outlasts a pass in which an S3 target refuses to describe its object", async (t) => {
+  const { minio, site } = await startSides(t);
+  let refuses = false;
+  const proxy = await startProxy(site.scope, minio, (method, key) => refuses && method === "HEAD" && key === "report" && "foreign");
+  const mirror = new Mirror(site.scope, site, proxy, "--bucket=docs");
+  await minio.s3.createBucket({ Bucket: "docs" });
+  for (const key of [KEY, "docs/kept"]) await site.put(key, "x");
+  await mirror.pass();
+  await site.object("DELETE", KEY);
+  assert.equal((await mirror.pass(1, "--max-deletes=0")).held_deletes, 1);
+  refuses = true;
+  assert.equal((await mirror.pass(1, "--max-deletes=0")).failures, 1);
+  refuses = false;
+
+  assert.match(await mirror.exits(4, "--promote"), /has 1 held deletes/);
 });

@@ -12,9 +12,10 @@ use parking_lot::Mutex;
 use crate::bucket::Bucket;
 use crate::error::{Error, Kind, Result};
 use crate::guard::Guard;
+use crate::held::{Held, Log};
 use crate::key::{Mode, Syncer};
 use crate::late_writes::LateWrites;
-use crate::ledger::{Filled, Held, Holds, Horizon, Ledger, Past, Rebuilding, Recent, Standing};
+use crate::ledger::{Filled, Holds, Horizon, Ledger, Past, Rebuilding, Recent, Standing};
 use crate::mark::{continues, next_history};
 use crate::migration::Migration;
 use crate::progress::{Progress, went_back};
@@ -366,7 +367,7 @@ impl Adoption<'_> {
             self.restart(candidate).await?;
         }
         let past = ledger.past(&self.run.source_of(&candidate.pair)).await?;
-        let bucket = self.bucket(candidate, past, ledger.read().await?, revoked);
+        let bucket = self.bucket(candidate, past, Log::read(ledger).await?, revoked);
         if candidate.obstacle.is_some() {
             bucket.syncer.reported.lock().clone_from(&bucket.syncer.revoked);
         }
@@ -378,7 +379,9 @@ impl Adoption<'_> {
         let past = candidate.past.clone().filter(|_| candidate.is_standby && candidate.takeover.is_none());
         let holds =
             if past.is_some() { self.ledger(&candidate.pair).read().await? } else { Holds::default() };
-        Ok(self.bucket(candidate, past, holds, self.revoked(candidate).await?))
+        // With an empty index, a preview logs nothing.
+        let log = Log { holds, ..Log::default() };
+        Ok(self.bucket(candidate, past, log, self.revoked(candidate).await?))
     }
 
     async fn revoked(&self, candidate: &Candidate) -> Result<BTreeSet<String>> {
@@ -449,7 +452,7 @@ impl Adoption<'_> {
         &self,
         candidate: &Candidate,
         past: Option<Past>,
-        holds: Holds,
+        log: Log,
         revoked: BTreeSet<String>,
     ) -> Bucket {
         let Candidate { pair, takeover, obstacle, .. } = candidate;
@@ -464,7 +467,7 @@ impl Adoption<'_> {
                 self.settings.clone(),
                 past.unwrap_or_default(),
             ),
-            guard: Guard::new(self.run.clone(), pair.clone(), holds, overwrites),
+            guard: Guard::new(self.run.clone(), pair.clone(), log, overwrites),
             late_writes: LateWrites::new(self.run.clone(), pair.to.clone()),
             migration: Migration::new(self.run.clone(), pair.clone()),
             takeover: takeover.clone().filter(|_| obstacle.is_some()),

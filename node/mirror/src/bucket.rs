@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use holdfast_core::limit::{Limit, Period};
+use holdfast_core::mirror::Look;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -169,11 +170,7 @@ impl Bucket {
         let hold = guard.verdict(tally.losses, tally.target_versions).await?;
         tally.is_held = hold.is_some();
         if !run.options.dry_run {
-            let first_page = tally.accounts_for_every_key().then_some(first_page);
-            if first_page.is_some() {
-                guard.keep_held(&tally.failed_keys).await?;
-            }
-            guard.record(tally.losses, hold, first_page).await?;
+            guard.record(&tally, hold, first_page).await?;
             self.tolerate(self.save_horizon(&tally, sample).await)?;
             if tally.failed == 0 {
                 let ledger = Ledger { store: &*run.target, bucket: &pair.to };
@@ -237,9 +234,7 @@ impl Bucket {
         let ended = Mutex::new(None);
         let unlisted = Mutex::new(run.options.more_keys.get(&pair.from).cloned().unwrap_or_default());
         let busy = Mutex::new(self.watch.pending.lock().busy_keys());
-        let sync = |key: String, listed| {
-            self.sync_or_await(key.clone(), listed, mode).map(|outcome| (key, outcome)).boxed()
-        };
+        let sync = |key, listed| self.sync_or_await(key, listed, mode).boxed();
         // After an error the keys in flight still finish, or they would stay busy.
         let keys = Sides::list(run, pair)
             .take_while(|_| ready(ended.lock().is_none()))
@@ -250,7 +245,7 @@ impl Bucket {
             if !key.starts_with(ROW) {
                 target_versions += sides.target.iter().filter(|copy| !copy.is_marker()).count() as u64;
             }
-            self.syncer.on_seen(&key, &sides);
+            self.syncer.on_seen(&key, &sides, Look::Listed);
             self.syncer.migration.on_listed(&key, &sides);
             unlisted.lock().remove(&key);
             let was_busy = busy.lock().remove(&key);
@@ -268,7 +263,7 @@ impl Bucket {
             .boxed()
             .filter_map(|key: String| ready(ended.lock().is_none().then(|| sync(key, None))));
         let mut outcomes = differing.chain(others).buffer_unordered(KEYS_MAX).boxed();
-        while let Some((key, outcome)) = outcomes.next().await {
+        while let Some(outcome) = outcomes.next().await {
             outages =
                 if matches!(outcome, Err(Error { kind: Kind::Unavailable, .. })) { outages + 1 } else { 0 };
             tally.has_gaps |= outages > 0;
@@ -282,7 +277,7 @@ impl Bucket {
                 }
                 Err(error) if error.kind.stops_run() => return Err(error),
                 Err(error) if outages >= KEYS_MAX => *ended.lock() = Some(error),
-                Err(_) => tally.on_failed(key),
+                Err(_) => tally.failed += 1,
             }
         }
         drop(outcomes);

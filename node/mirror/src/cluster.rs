@@ -19,8 +19,8 @@ use holdfast_proto::v1::{self, ExportedSettings};
 use node_settings::bucket_config::parse_bucket_config;
 
 use crate::error::{Error, Kind, Result};
+use crate::held::copy_id;
 use crate::item::Item;
-use crate::ledger::Held;
 use crate::readable::{Suspects, is_readable};
 use crate::sharing::ROW;
 use crate::store::{Body, Changes, Listing, Name, Note, Place, Stamp, Store};
@@ -81,7 +81,7 @@ impl Cluster {
         };
         // An edit of the current version, and the removal of the one above it, give it a new native version.
         let versions = self.versions(name).await?;
-        let same = versions.last().filter(|top| Held::copy_id(top) == Held::copy_id(copy)).ok_or(changed)?;
+        let same = versions.last().filter(|top| copy_id(top) == copy_id(copy)).ok_or(changed)?;
         Ok(change(unchanged(same)).await.map(drop)?)
     }
 }

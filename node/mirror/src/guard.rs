@@ -1,11 +1,11 @@
 //! Weighs each loss of one bucket against the source's evidence, and keeps the budget and the held deletes at the target.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::TryStreamExt as _;
 use holdfast_core::mirror::{
-    Circumstances, DeleteBudget, Doomed, Evidence, Hold, Likeness, Loss, Losses, Step,
+    Circumstances, CopyId, DeleteBudget, Doomed, Evidence, HeldDelete, HeldIndex, Hold, KeyView, Likeness,
+    Look, Loss, Losses, Step,
 };
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::site::{CURRENT, FOLDER, Releases};
@@ -13,12 +13,14 @@ use node_settings::bucket_config::parse_bucket_config;
 use parking_lot::Mutex;
 
 use crate::error::{Error, Result};
+use crate::held::{Held, KeyHash, Log, key_hash, view_of};
 use crate::item::{Item, ORIGIN};
-use crate::ledger::{Held, Holds, Ledger, PAGE_ENTRIES_MAX};
+use crate::ledger::{Holds, Ledger, PAGE_ENTRIES_MAX};
 use crate::progress::Progress;
 use crate::run::{Pair, Run, unix_ms};
 use crate::sharing::ROW;
 use crate::sides::{Effect, Sides};
+use crate::tally::Tally;
 
 pub(crate) struct Guard {
     run: Arc<Run>,
@@ -34,11 +36,10 @@ struct State {
     stored: Holds,
     /// Deletes that are allowed, and that the stored budget lacks.
     spent: u64,
-    held: Vec<Held>,
-    /// A delete was held since the last comparison began.
-    has_held_lately: bool,
-    /// The pages may have a delete that was held before that. Pages with only closing entries do not count, or those would never end.
-    has_held_before: bool,
+    /// Entries of the log of held deletes that no page has yet.
+    unsaved: Vec<Held>,
+    /// What the log holds, as of the last comparison's start and this mirror's entries since.
+    held: HeldIndex<KeyHash>,
     /// The losses without evidence that the last verdict has allowed, and that are yet to be made.
     allowed: Losses,
     target_versions: u64,
@@ -54,13 +55,12 @@ pub(crate) struct Weighed {
 }
 
 impl Guard {
-    pub(crate) fn new(run: Arc<Run>, pair: Pair, stored: Holds, overwrites: bool) -> Self {
-        let has_held_before = !stored.held.is_empty();
+    pub(crate) fn new(run: Arc<Run>, pair: Pair, log: Log, overwrites: bool) -> Self {
         Self {
             run,
             pair,
             overwrites,
-            state: State { stored, has_held_before, ..State::default() }.into(),
+            state: State { stored: log.holds, held: log.index, ..State::default() }.into(),
             saving: Default::default(),
         }
     }
@@ -204,51 +204,43 @@ impl Guard {
         Ok(())
     }
 
-    /// Records the deletes among these steps for a promotion. They replace the key's earlier ones, whose versions the source may
-    /// have restored.
-    pub(crate) async fn hold(&self, key: &str, sides: &Sides, steps: &[Step]) -> Result<()> {
-        let deletes = steps.iter().filter_map(|step| sides.effect(*step).as_delete());
-        let (deletes, closing) = Held::group(key, deletes, sides.needs_marker(steps));
-        let may_be_restored = !sides.source.is_empty() && !sides.target.is_empty();
-        {
-            let mut state = self.state.lock();
-            let may_be_held = state.has_held_before || state.has_held_lately;
-            state.has_held_lately |= !deletes.is_empty();
-            state.held.extend(deletes);
-            state.held.extend((may_be_held && may_be_restored).then_some(closing));
+    /// Confirms or ends the held deletes of a key.
+    pub(crate) fn on_seen(&self, key: &str, sides: &Sides, look: Look<'_>) {
+        if !self.state.lock().held.has(key_hash(key)) {
+            return;
         }
-        let is_page_full = self.state.lock().held.len() >= PAGE_ENTRIES_MAX;
+        if sides.source.iter().chain(&sides.target).any(Item::is_blank) {
+            let mut state = self.state.lock();
+            let entries = state.held.on_unreadable(key_hash(key));
+            state.append(key, entries);
+        } else {
+            self.log(key, &view_of(sides), look);
+        }
+    }
+
+    /// Records the deletes of these versions for a promotion.
+    pub(crate) async fn hold(&self, key: &str, sides: &Sides, holds: &[CopyId]) -> Result<()> {
+        self.log(key, &view_of(sides), Look::Read { holds });
+        let is_page_full = self.state.lock().unsaved.len() >= PAGE_ENTRIES_MAX;
         if is_page_full { self.save().await } else { Ok(()) }
     }
 
-    /// Records again the held deletes of these keys. A comparison has failed for them, and is about to replace the earlier pages.
-    pub(crate) async fn keep_held(&self, keys: &BTreeSet<String>) -> Result<()> {
-        if keys.is_empty() {
-            return Ok(());
-        }
-        let _alone = self.saving.lock().await;
-        let pages = self.state.lock().stored.held.clone();
-        let mut kept = Vec::new();
-        for number in pages {
-            let page: Vec<Held> = self.ledger().read_page(number).await?;
-            kept.extend(page.into_iter().filter(|held| keys.contains(&held.key)));
-        }
-        // Closing entries alone would be carried on forever.
-        if kept.iter().all(Held::is_closing) {
-            return Ok(());
-        }
+    /// The target has taken every step for this key, which ends its held deletes.
+    pub(crate) fn on_synced(&self, key: &str) {
+        self.log(key, &KeyView::default(), Look::Read { holds: &[] });
+    }
+
+    fn log(&self, key: &str, view: &KeyView, look: Look<'_>) {
         let mut state = self.state.lock();
-        state.has_held_lately = true;
-        // The unsaved entries are newer.
-        state.held.splice(..0, kept);
-        Ok(())
+        let entries = state.held.on_seen(key_hash(key), view, look);
+        state.append(key, entries);
     }
 
     /// Stores the budget and the held deletes. Concurrent calls share a write.
     pub(crate) async fn save(&self) -> Result<()> {
         let _alone = self.saving.lock().await;
         let spent = self.state.lock().spent;
-        let pages = Vec::from_iter(self.state.lock().held.chunks(PAGE_ENTRIES_MAX).map(<[Held]>::to_vec));
+        let pages = Vec::from_iter(self.state.lock().unsaved.chunks(PAGE_ENTRIES_MAX).map(<[Held]>::to_vec));
         if spent == 0 && pages.is_empty() {
             return Ok(());
         }
@@ -266,7 +258,7 @@ impl Guard {
         }
         for (number, page) in (first..).zip(pages) {
             self.ledger().write_page(number, &page).await?;
-            self.state.lock().held.drain(..page.len());
+            self.state.lock().unsaved.drain(..page.len());
         }
         Ok(())
     }
@@ -274,17 +266,27 @@ impl Guard {
     /// A comparison begins. Answers the first page of the deletes that it will hold.
     pub(crate) async fn on_comparing(&self) -> Result<u64> {
         let created = self.run.source.created(&self.pair.from).await.map_err(Error::at_source)?;
-        {
-            let mut state = self.state.lock();
-            state.has_held_before |= std::mem::take(&mut state.has_held_lately);
-        }
         self.save().await?;
+        let _alone = self.saving.lock().await;
+        if !self.run.options.dry_run {
+            self.reload().await?;
+        }
         let mut state = self.state.lock();
         if state.created != created {
             state.allowed = Losses::default();
             state.created = created;
         }
         Ok(state.stored.held.end)
+    }
+
+    /// Reads the stored state again, to which another mirror may have added. The caller keeps saves out.
+    async fn reload(&self) -> Result<()> {
+        let Log { holds, mut index } = Log::read(self.ledger()).await?;
+        let mut state = self.state.lock();
+        state.unsaved.iter().for_each(|entry| entry.replay(&mut index));
+        state.stored = holds;
+        state.held = index;
+        Ok(())
     }
 
     /// Decides on the losses that a comparison has left. `None`: the next one may make them.
@@ -307,20 +309,18 @@ impl Guard {
         Ok(hold)
     }
 
-    /// Stores a verdict. If the comparison has reached every key, its held deletes replace the pages before `first_page`.
-    pub(crate) async fn record(
-        &self,
-        losses: Losses,
-        hold: Option<Hold>,
-        first_page: Option<u64>,
-    ) -> Result<()> {
+    /// Stores the verdict on a comparison. Its listing has confirmed each delete that is still held, so the pages before `first_page` go.
+    pub(crate) async fn record(&self, tally: &Tally, hold: Option<Hold>, first_page: u64) -> Result<()> {
+        self.state.lock().held.on_compared();
         self.save().await?;
         let _alone = self.saving.lock().await;
         let before = self.state.lock().stored.clone();
         let created = self.state.lock().created.clone();
+        // The losses of a key that has failed are not in the tally.
+        let may_miss_losses = tally.has_gaps || tally.failed > 0 && !self.state.lock().held.is_empty();
+        let is_settled = tally.losses.unproven == 0 && !may_miss_losses;
         let change = |holds: &mut Holds| {
-            holds.held.start = holds.held.start.max(first_page.unwrap_or(0));
-            let is_settled = first_page.is_some() && losses.unproven == 0;
+            holds.held.start = holds.held.start.max(first_page);
             holds.is_doubted =
                 hold.is_some_and(|hold| hold != Hold::Limit) || holds.is_doubted && !is_settled;
             // AWS also changes the date when a bucket's policy is edited.
@@ -334,7 +334,6 @@ impl Guard {
             let stored = self.ledger().update(change).await?;
             self.state.lock().stored = stored;
         }
-        self.state.lock().has_held_before &= first_page.is_none();
         self.ledger().remove_pages::<Vec<Held>>(before.held.start..after.held.start).await
     }
 
@@ -390,6 +389,14 @@ impl Guard {
 }
 
 impl State {
+    fn append(&mut self, key: &str, entries: Vec<(CopyId, Option<HeldDelete>)>) {
+        self.unsaved.extend(entries.into_iter().map(|(copy, delete)| Held {
+            key: key.to_owned(),
+            copy,
+            delete,
+        }));
+    }
+
     /// Whether even a newer write may be from another history, and would replace the only copy of this one.
     fn is_source_doubted(&self) -> bool {
         self.stored.is_doubted || self.is_recreated()

@@ -109,6 +109,11 @@ impl Item {
         attribute.of(&self.head.headers).unwrap_or_default()
     }
 
+    /// Whether it stands in an S3 listing for a version that could not be described.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.modified_unix_ms == 0 && self.head.headers.is_empty()
+    }
+
     pub(crate) fn is_marker(&self) -> bool {
         !self.attribute(Attribute::MARKER).is_empty()
     }

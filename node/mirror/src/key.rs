@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
-use holdfast_core::mirror::{DeleteBudget, Losses, Removals, Step, Trace, rebuild_start};
+use holdfast_core::mirror::{DeleteBudget, Look, Losses, Removals, Step, Trace, rebuild_start};
 use holdfast_core::versions::VersionId;
 use node_settings::store::FRESH_FOR;
 use parking_lot::Mutex;
 
 use crate::error::{Error, Kind, Result};
 use crate::guard::{Guard, is_stray, weakens_lock};
+use crate::held::copy_id;
 use crate::item::Item;
 use crate::late_writes::{LateWrites, Permit};
-use crate::ledger::Held;
 use crate::migration::Migration;
 use crate::progress::Progress;
 use crate::rebuild::Rebuild;
@@ -96,6 +96,7 @@ impl Syncer {
         loop {
             // A listed object is read once more when it is copied.
             let permit = self.late_writes.permit();
+            let look = if listed.is_some() { Look::Listed } else { Look::Read { holds: &[] } };
             let mut sides = match listed.take() {
                 Some(sides) => sides,
                 None => Sides::read(&self.run, &self.pair, key).await?,
@@ -105,7 +106,7 @@ impl Syncer {
             } else {
                 self.progress.confirm().await?;
             }
-            self.on_seen(key, &sides);
+            self.on_seen(key, &sides, look);
             // A grant that keeps its lower role cannot follow a rename, and must not open the next folder of the old name.
             if self.revoked.contains(key) && has_moved(key, &sides) {
                 sides.source.clear();
@@ -170,7 +171,8 @@ impl Syncer {
         }
     }
 
-    pub(crate) fn on_seen(&self, key: &str, sides: &Sides) {
+    pub(crate) fn on_seen(&self, key: &str, sides: &Sides, look: Look<'_>) {
+        self.guard.on_seen(key, sides, look);
         if let Some(version) = sides.source.last().and_then(|item| item.written) {
             self.progress.on_seen(key, version);
         }
@@ -234,16 +236,21 @@ impl Syncer {
             if !self.take(attempt, guarded, versions, prepared).await? {
                 return Ok(None);
             }
-            if !is_dry_run {
-                self.guard.hold(key, sides, &[]).await?;
+            if !steps.is_empty() {
+                self.guard.on_synced(key);
             }
             return Ok(Some(done));
         }
         drop(prepared);
-        if !is_dry_run {
-            // No visitor reaches a pruned release, so a promotion need not ask about it.
-            let asked_about = if weighed.losses.budgeted > 0 { guarded } else { &[] };
-            self.guard.hold(key, sides, asked_about).await?;
+        // No visitor reaches a pruned release, so a promotion need not ask about it.
+        if !is_dry_run && weighed.losses.budgeted > 0 {
+            let deletes = guarded.iter().filter_map(|step| sides.effect(*step).as_delete());
+            let deletes = Vec::from_iter(deletes.map(copy_id));
+            let changed = match harmless.is_empty() {
+                true => None,
+                false => Some(sides.reread_target(&self.run, &self.pair, key).await?),
+            };
+            self.guard.hold(key, changed.as_ref().unwrap_or(sides), &deletes).await?;
         }
         let has_writes = guarded.iter().any(|step| sides.effect(*step).as_delete().is_none());
         Ok(Some(Outcome::Held { losses: weighed.losses, has_writes }))
@@ -267,9 +274,8 @@ impl Syncer {
         let Some(Admitted { losses, target, charged }) = admitted else { return Ok(()) };
         let Some(charged) = charged.take().filter(|_| losses.budgeted > 0) else { return Ok(()) };
         let remaining = self.run.target.versions((&self.pair.to, key)).await?;
-        let remaining = BTreeSet::from_iter(remaining.iter().map(Held::copy_id));
-        let gone =
-            target.iter().filter(|copy| !copy.is_marker() && !remaining.contains(&Held::copy_id(copy)));
+        let remaining = BTreeSet::from_iter(remaining.iter().map(copy_id));
+        let gone = target.iter().filter(|copy| !copy.is_marker() && !remaining.contains(&copy_id(copy)));
         self.guard.refund(losses.budgeted.saturating_sub(gone.count() as u64), charged).await
     }
 

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Kind, Result};
-use crate::item::Item;
+use crate::held::Held;
 use crate::sharing::partition_of;
 use crate::store::{Note, Store};
 
@@ -71,28 +71,12 @@ pub(crate) struct Horizon {
 #[serde(default)]
 pub(crate) struct Holds {
     pub(crate) budget: DeleteBudget,
-    /// The pages of [`Held`]. They may repeat entries, and name versions that have gone since.
+    /// The pages of [`Held`]. They may name versions that have gone since.
     pub(crate) held: Range<u64>,
     /// The losses are held for lack of evidence.
     pub(crate) is_doubted: bool,
     /// The creation date of an S3 source's bucket.
     pub(crate) created: Option<String>,
-}
-
-/// A version that the source no longer has.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Held {
-    pub(crate) key: String,
-    /// The target's version, by [`Held::copy_id`]. Empty: the entry closes its group, and cancels the key's earlier groups.
-    pub(crate) copy: String,
-    /// Names the deletes of the key that were held together.
-    #[serde(default)]
-    pub(crate) group: String,
-    /// A delete marker has taken its place, as it does while versioning is suspended.
-    pub(crate) leaves_marker: bool,
-    /// Later writes to the key wait behind the delete. Without them, a delete marker must hide the versions that remain.
-    #[serde(default)]
-    pub(crate) needs_marker: bool,
 }
 
 /// The key of a link or grant that the source has, and the target has revoked.
@@ -150,10 +134,6 @@ impl Record for Holds {
 /// Only a cluster has it.
 impl Record for Rebuilding {
     const KIND: &'static str = "rebuilding";
-}
-
-impl Record for Vec<Held> {
-    const KIND: &'static str = "held-";
 }
 
 impl Record for Vec<Revoked> {
@@ -257,41 +237,6 @@ impl Ledger<'_> {
     fn about(self, error: Error) -> Error {
         error.about(format_args!("the mirror's state of bucket {}", self.bucket))
     }
-}
-
-impl Held {
-    /// The entries for the held deletes of a key, each with whether it leaves a marker, and the entry that closes them. That one
-    /// is stored last, so that a crash between two pages cancels no delete that is still held.
-    pub(crate) fn group<'a>(
-        key: &str,
-        deletes: impl Iterator<Item = (&'a Item, bool)>,
-        needs_marker: bool,
-    ) -> (Vec<Self>, Self) {
-        let deletes = Vec::from_iter(deletes.map(|(old, leaves_marker)| (Self::copy_id(old), leaves_marker)));
-        let group = short_hash(&serde_json::json!([deletes, needs_marker]));
-        let entry = |(copy, leaves_marker)| Self {
-            key: key.to_owned(),
-            copy,
-            group: group.clone(),
-            leaves_marker,
-            needs_marker,
-        };
-        (deletes.into_iter().map(entry).collect(), entry((String::new(), false)))
-    }
-
-    pub(crate) fn is_closing(&self) -> bool {
-        self.copy.is_empty()
-    }
-
-    /// Tells a version from a later write with the same id.
-    pub(crate) fn copy_id(copy: &Item) -> String {
-        let origin = copy.head.headers.get(crate::item::ORIGIN);
-        short_hash(&serde_json::json!([copy.handle, copy.blake3, copy.modified_unix_ms, origin]))
-    }
-}
-
-fn short_hash(value: &serde_json::Value) -> String {
-    blake3::hash(value.to_string().as_bytes()).to_hex()[..16].to_owned()
 }
 
 impl Past {

@@ -11,6 +11,7 @@ mod bucket;
 mod cluster;
 mod error;
 mod guard;
+mod held;
 mod item;
 mod key;
 mod late_writes;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::future::{BoxFuture, join_all, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
@@ -138,6 +138,7 @@ impl Mirror {
         Box::pin(async move {
             let is_done = self.try_pass().await;
             self.finish_rebuilds().await;
+            self.save_held_deletes().await;
             is_done
         })
     }
@@ -178,6 +179,7 @@ impl Mirror {
                 if self.halt.lock().is_none() {
                     let Err(error) = self.follow_buckets().await;
                     self.finish_rebuilds().await;
+                    self.save_held_deletes().await;
                     self.wait_for(error)?;
                 }
                 sleep(BUCKETS_EVERY).await;
@@ -190,6 +192,15 @@ impl Mirror {
     pub async fn flush(&self) -> Result<()> {
         let buckets = self.buckets.lock().clone();
         try_join_all(buckets.iter().map(|bucket| bucket.flush())).await.map(drop)
+    }
+
+    /// An error ends the regular saves, and a promotion must still know which deletes have been held or have ended since the last.
+    async fn save_held_deletes(&self) {
+        let buckets = self.buckets.lock().clone();
+        let saves = Vec::from_iter(buckets.iter().map(|bucket| bucket.syncer.guard.save()));
+        if let Some(error) = join_all(saves).await.into_iter().find_map(Result::err) {
+            self.run.observer.on_failure(&error.about("cannot record the held deletes").message);
+        }
     }
 
     /// Adopts all buckets anew.

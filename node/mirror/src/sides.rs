@@ -47,11 +47,11 @@ pub(crate) enum Effect<'a> {
 }
 
 impl<'a> Effect<'a> {
-    /// The version that it deletes, and whether a delete marker takes its place.
-    pub(crate) fn as_delete(self) -> Option<(&'a Item, bool)> {
+    /// The version that it deletes, with or without a delete marker in its place.
+    pub(crate) fn as_delete(self) -> Option<&'a Item> {
         match self {
-            Self::Removes { old } => Some((old, false)),
-            Self::Overwrites { old, new } if new.is_marker() => Some((old, true)),
+            Self::Removes { old } => Some(old),
+            Self::Overwrites { old, new } if new.is_marker() => Some(old),
             _ => None,
         }
     }
@@ -63,6 +63,12 @@ impl Sides {
         let target = run.target.versions((&pair.to, key)).await.map_err(Error::at_target)?;
         let source = run.source.versions((&pair.from, key)).await.map_err(Error::at_source)?;
         Ok(Self::new(run, source, target))
+    }
+
+    /// The same versions of the source, beside those that the target has now.
+    pub(crate) async fn reread_target(&self, run: &Run, pair: &Pair, key: &str) -> Result<Self> {
+        let target = run.target.versions((&pair.to, key)).await.map_err(Error::at_target)?;
+        Ok(Self { source: self.source.clone(), target, ..*self })
     }
 
     /// Errors unless the source still has these versions of the key.
@@ -190,15 +196,6 @@ impl Sides {
     /// Whether the source's current object is an older write than this version of the target.
     pub(crate) fn goes_back_from(&self, copy: &Item) -> bool {
         self.source.last().is_some_and(|top| !top.is_marker() && top.modified_unix_ms < copy.modified_unix_ms)
-    }
-
-    /// Whether the deletes among these steps, without their appends, would leave a version current that the source has deleted, or
-    /// make an older one current.
-    pub(crate) fn needs_marker(&self, steps: &[Step]) -> bool {
-        let has_appends = steps.iter().any(|step| matches!(step, Step::Append { .. }));
-        let removes_current =
-            |step: &Step| matches!(*step, Step::Remove { at, returns: false } if at + 1 == self.target.len());
-        has_appends && (self.source.last().is_some_and(Item::is_marker) || steps.iter().any(removes_current))
     }
 
     pub(crate) fn steps(&self, removals: Removals) -> Vec<Step> {

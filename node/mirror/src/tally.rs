@@ -1,21 +1,14 @@
 //! What one comparison of a bucket has found, and what follows from that.
 
-use std::collections::BTreeSet;
-
 use holdfast_core::mirror::Losses;
 
 use crate::key::Mode;
-
-/// Beyond this many failed keys, a comparison keeps all earlier held deletes instead of those keys' own.
-const FAILED_KEYS_MAX: usize = 1000;
 
 #[derive(Default)]
 pub(crate) struct Tally {
     pub(crate) differed: u64,
     pub(crate) kept: u64,
     pub(crate) failed: u64,
-    /// The first of the keys that have failed.
-    pub(crate) failed_keys: BTreeSet<String>,
     /// Settings of an S3 source that could not be read.
     pub(crate) unread: u64,
     /// Some key has failed because a side did not answer.
@@ -40,18 +33,6 @@ pub(crate) enum RebuildRecord {
 }
 
 impl Tally {
-    pub(crate) fn on_failed(&mut self, key: String) {
-        self.failed += 1;
-        if self.failed_keys.len() < FAILED_KEYS_MAX {
-            self.failed_keys.insert(key);
-        }
-    }
-
-    /// Whether every key was either synced or is among [`Self::failed_keys`].
-    pub(crate) fn accounts_for_every_key(&self) -> bool {
-        !self.has_gaps && self.failed_keys.len() < FAILED_KEYS_MAX
-    }
-
     /// Whether the target lacks more than the deletes that a promotion can apply.
     pub(crate) fn holds_more_than_deletes(&self) -> bool {
         self.losses.grave > 0 || self.has_held_writes

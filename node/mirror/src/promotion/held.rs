@@ -1,17 +1,18 @@
 //! Lists the deletes that the mirror has held, and applies them if the operator asks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, stream};
 use holdfast_core::head::Head;
+use holdfast_core::mirror::{CopyId, HeldDelete, Successor, needs_marker};
 use holdfast_core::versions::{VersionId, marker};
 
 use super::{HeldDeletes, Promotion};
 use crate::error::Result;
+use crate::held::{Held, Log, copy_id, key_hash};
 use crate::item::Item;
-use crate::ledger::{Held, Holds, Ledger};
+use crate::ledger::Holds;
 use crate::report::{Action, Change};
 use crate::run::unix_ms;
 use crate::store::Place;
@@ -40,42 +41,60 @@ impl Promotion<'_> {
     /// Reports each held delete whose version is still there, and makes it if it `deletes`. Answers how many.
     pub(super) async fn visit_held(&self, bucket: &str, deletes: bool) -> Result<u64> {
         let ledger = self.ledger(bucket);
-        let mut seen = BTreeSet::new();
+        let mut visited = BTreeSet::new();
         let mut count = 0;
-        let pages = ledger.read::<Holds>().await?.held;
-        let closed = last_closed(ledger, pages.clone()).await?;
-        for number in pages {
-            let mut keys = BTreeMap::<_, Vec<_>>::new();
-            for (index, held) in ledger.read_page::<Vec<Held>>(number).await?.into_iter().enumerate() {
-                let is_cancelled = closed
-                    .get(&held.key)
-                    .is_some_and(|last| (number, index) < last.position && held.group != last.group);
-                if is_cancelled || held.is_closing() {
-                    continue;
-                }
-                if seen.insert(*blake3::hash([&*held.copy, &held.key].concat().as_bytes()).as_bytes()) {
-                    keys.entry(held.key.clone()).or_default().push(held);
+        loop {
+            let Log { holds, mut index } = Log::read(ledger).await?;
+            for number in holds.held {
+                let page: Vec<Held> = ledger.read_page(number).await?;
+                let keys = page.iter().filter_map(|Held { key, .. }| {
+                    let hash = key_hash(key);
+                    let held = index.take(hash);
+                    (!held.is_empty() && visited.insert(hash)).then_some((key, held))
+                });
+                for some in Vec::from_iter(BTreeMap::from_iter(keys)).chunks(KEYS_AT_ONCE) {
+                    let visits = Vec::from_iter(
+                        some.iter().map(|(key, held)| self.visit_key((bucket, key), held, deletes)),
+                    );
+                    count += try_join_all(visits).await?.iter().sum::<u64>();
                 }
             }
-            for some in Vec::from_iter(keys).chunks(KEYS_AT_ONCE) {
-                let visits = Vec::from_iter(
-                    some.iter().map(|(key, held)| self.visit_key((bucket, key), held, deletes)),
-                );
-                count += try_join_all(visits).await?.iter().sum::<u64>();
+            // Otherwise a running mirror has moved the remaining keys to newer pages.
+            if index.is_empty() {
+                return Ok(count);
             }
         }
-        Ok(count)
+    }
+
+    /// Names the objects that the source has deleted and written again, and that therefore stay. Answers whether there are any.
+    pub(super) async fn report_overwritten(&self, bucket: &str) -> Result<bool> {
+        let ledger = self.ledger(bucket);
+        let Log { holds, mut index } = Log::read(ledger).await?;
+        if !index.has_overwritten() {
+            return Ok(false);
+        }
+        for number in holds.held {
+            for Held { key, .. } in ledger.read_page::<Vec<Held>>(number).await? {
+                if index.take(key_hash(&key)).values().any(|held| held.successor == Successor::Object) {
+                    self.observer.on_notice(&format!(
+                        "{bucket}/{key} is outdated: the source has deleted it and written it again, and that write never crossed"
+                    ));
+                }
+            }
+        }
+        Ok(true)
     }
 
     async fn visit_key(
         &self,
         name @ (bucket, key): (&str, &str),
-        held: &[Held],
+        held: &BTreeMap<CopyId, HeldDelete>,
         deletes: bool,
     ) -> Result<u64> {
         let versions = self.target.versions(name).await?;
+        let ids = Vec::from_iter(versions.iter().map(copy_id));
         let mut count = 0;
-        if self.held_deletes == Some(HeldDeletes::Apply) && needs_marker(&versions, held) {
+        if self.held_deletes == Some(HeldDeletes::Apply) && needs_marker(&ids, held) {
             if deletes {
                 let place = Place { versions: &versions, replaces: false, resumes: false };
                 self.target
@@ -87,10 +106,11 @@ impl Promotion<'_> {
             ));
         }
         // The oldest first, so that no step shows a version that is to go as well.
-        for copy in &versions {
-            let id = Held::copy_id(copy);
-            let Some(held) = held.iter().find(|held| held.copy == id) else { continue };
-            if deletes && held.leaves_marker {
+        for (copy, id) in versions.iter().zip(ids) {
+            let Some(held) = held.get(&id).filter(|held| held.successor != Successor::Object) else {
+                continue;
+            };
+            if deletes && held.successor == Successor::Marker {
                 let place = Place { versions: &versions, replaces: true, resumes: false };
                 self.target.write(name, new_marker(), stream::empty().boxed(), place, None).await?;
             } else if deletes {
@@ -108,38 +128,7 @@ impl Promotion<'_> {
     }
 }
 
-/// Whether a version that must not be served would be current after the `held` deletes.
-fn needs_marker(versions: &[Item], held: &[Held]) -> bool {
-    let entry_of = |copy: &Item| {
-        let id = Held::copy_id(copy);
-        held.iter().find(|held| held.copy == id)
-    };
-    let is_asked_for = versions.iter().filter_map(entry_of).any(|held| held.needs_marker);
-    let remaining = versions.iter().rfind(|copy| entry_of(copy).is_none_or(|held| held.leaves_marker));
-    is_asked_for && remaining.is_some_and(|copy| !copy.is_marker() && entry_of(copy).is_none())
-}
-
 fn new_marker() -> Item {
     let object = marker(unix_ms());
     Item::saved(VersionId::Null, Head::of(&object), 0, object.hash, object.modified_unix_ms)
-}
-
-/// The entry that closes a [group](Held::group) of held deletes.
-struct Closed {
-    /// Its page, and its index there.
-    position: (u64, usize),
-    group: String,
-}
-
-/// The last closed group of each key.
-async fn last_closed(ledger: Ledger<'_>, pages: Range<u64>) -> Result<BTreeMap<String, Closed>> {
-    let mut closed = BTreeMap::new();
-    for number in pages {
-        for (index, held) in ledger.read_page::<Vec<Held>>(number).await?.into_iter().enumerate() {
-            if held.is_closing() {
-                closed.insert(held.key, Closed { position: (number, index), group: held.group });
-            }
-        }
-    }
-    Ok(closed)
 }

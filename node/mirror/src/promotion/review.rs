@@ -85,6 +85,7 @@ impl Promotion<'_> {
         settings
             .warnings
             .extend(arrivals.values().any(|it| it.may_hide_keys).then(|| HIDDEN_KEYS.to_owned()));
+        let mut outdated = Vec::new();
         for bucket in &buckets {
             let ledger = self.ledger(bucket);
             let past = ledger.past(&source).await?.unwrap_or_default();
@@ -102,7 +103,9 @@ impl Promotion<'_> {
                 ));
             }
             self.describe(bucket, past.horizon.unix_ms).await?;
-            let settled = past.horizon.config.as_deref();
+            let keeps_deleted = self.report_overwritten(bucket).await?;
+            outdated.extend(keeps_deleted.then(|| bucket.clone()));
+            let settled = past.horizon.config.as_deref().filter(|_| !keeps_deleted);
             let is_opened = configs.get(bucket).is_some_and(|new| widens(settled.unwrap_or_default(), new));
             if is_opened && !self.loosen_settings {
                 planned.refusals.push(format!(
@@ -117,7 +120,7 @@ impl Promotion<'_> {
             planned.refusals.extend(self.check_own_settings(&buckets, &configs, &settings).await?);
         }
         if self.target.is_cluster() && saved.json.is_empty() {
-            self.review_arrivals(&buckets, &arrivals, planned).await?;
+            self.review_arrivals(&buckets, &arrivals, &outdated, planned).await?;
         }
         planned.sources.push((buckets, settings));
         Ok(request)
@@ -173,6 +176,7 @@ impl Promotion<'_> {
         &self,
         buckets: &[String],
         arrivals: &BTreeMap<String, Arrival>,
+        outdated: &[String],
         planned: &mut Promoted,
     ) -> Result<()> {
         let is_encrypted = survey_target(self.target, String::new()).await?.encrypted;
@@ -183,9 +187,9 @@ impl Promotion<'_> {
             planned
                 .left_behind
                 .extend(all.into_iter().map(|what| LeftBehind { bucket: bucket.clone(), what }));
-            if arrival.is_some_and(|it| !it.is_settled && widens("", &it.bucket.config))
-                && !self.loosen_settings
-            {
+            let is_opened = arrival.is_some_and(|it| widens("", &it.bucket.config));
+            let is_settled = arrival.is_some_and(|it| it.is_settled) && !outdated.contains(bucket);
+            if is_opened && !is_settled && !self.loosen_settings {
                 planned.refusals.push(format!(
                     "bucket {bucket} would become public, and its last comparison has not finished under that policy or has left objects \
                      outdated, so it may have files that were never public at the source: run one pass, or pass --loosen-settings"
