@@ -174,22 +174,27 @@ test("held deletes end when the source's data returns, although one key keeps fa
   assert.deepEqual(await keysOf(site, "docs"), ["report", "untouched"]);
 });
 
-test("a held delete ends although the pass that sees its object again is aborted", async (t) => {
+/** Holds the deletes of `keys` while MinIO runs on an empty folder, and brings its data back. `faults.choose` then names the proxy's faults. */
+async function loseAndReturn(t, keys) {
   const { store, minio, site, inward } = await startSides(t);
-  let choose = () => undefined;
-  const mirror = inward("docs", await startProxy(site.scope, minio, (_method, _key, query) => choose(query)));
+  const faults = { choose: () => undefined };
+  const mirror = inward("docs", await startProxy(site.scope, minio, (_method, key, query) => faults.choose(key, query)));
   await minio.s3.createBucket({ Bucket: "docs" });
-  for (const Key of ["report", "second", "third"]) await minio.s3.putObject({ Bucket: "docs", Key, Body: "kept" });
+  for (const Key of keys) await minio.s3.putObject({ Bucket: "docs", Key, Body: "kept" });
   await mirror.pass();
   await store.restart("empty");
   await minio.s3.createBucket({ Bucket: "docs" });
-  assert.equal((await mirror.pass(1)).held_deletes, 3);
-
+  assert.equal((await mirror.pass(1)).held_deletes, keys.length);
   await store.restart("data");
+  return { minio, site, mirror, faults };
+}
+
+test("a held delete ends although the pass that sees its object again is aborted", async (t) => {
+  const { minio, site, mirror, faults } = await loseAndReturn(t, ["report", "second", "third"]);
   await minio.s3.deleteObject({ Bucket: "docs", Key: "third" });
   // The comparison reads its last key again. The listing after that asks whether the source is empty.
   let hasCompared = false;
-  choose = (query) => {
+  faults.choose = (_key, query) => {
     hasCompared ||= query.includes("prefix=third");
     return hasCompared && query.includes("list-type") && !query.includes("prefix=") && "foreign";
   };
@@ -197,6 +202,15 @@ test("a held delete ends although the pass that sees its object again is aborted
 
   await mirror.exits(0, ...APPLY);
   assert.deepEqual(await keysOf(site, "docs"), ["report", "second"]);
+});
+
+test("a held delete ends although the source lists its object and refuses to describe it", async (t) => {
+  const { site, mirror, faults } = await loseAndReturn(t, ["report"]);
+  faults.choose = (key) => key === "report" && "foreign";
+  assert.equal((await mirror.pass(1, "--compare-tags")).failures, 1);
+
+  await mirror.exits(0, ...APPLY);
+  assert.deepEqual(await keysOf(site, "docs"), ["report"]);
 });
 
 test("a held delete outlasts a pass in which an S3 target refuses to describe its object", async (t) => {

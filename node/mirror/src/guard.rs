@@ -209,7 +209,7 @@ impl Guard {
         if !self.state.lock().held.has(key_hash(key)) {
             return;
         }
-        if sides.source.iter().chain(&sides.target).any(Item::is_blank) {
+        if sides.target.iter().any(|copy| copy.is_in_doubt) {
             let mut state = self.state.lock();
             let entries = state.held.on_unreadable(key_hash(key));
             state.append(key, entries);

@@ -38,6 +38,8 @@ pub struct Item {
     pub(crate) is_hidden: bool,
     /// An S3 target has taken it only without its tags.
     pub(crate) lacks_tags: bool,
+    /// An S3 store has listed it, and refused to describe it. Of a target's object nothing is known then.
+    pub(crate) is_in_doubt: bool,
 }
 
 impl Item {
@@ -107,11 +109,6 @@ impl Item {
 
     pub(crate) fn attribute(&self, attribute: Attribute) -> &str {
         attribute.of(&self.head.headers).unwrap_or_default()
-    }
-
-    /// Whether it stands in an S3 listing for a version that could not be described.
-    pub(crate) fn is_blank(&self) -> bool {
-        self.modified_unix_ms == 0 && self.head.headers.is_empty()
     }
 
     pub(crate) fn is_marker(&self) -> bool {

@@ -174,12 +174,14 @@ impl Sides {
     }
 
     pub(crate) fn differ(&self) -> bool {
-        self.has_loss || !self.steps(Removals::AsNeeded).is_empty()
+        let is_in_doubt = self.source.iter().chain(&self.target).any(|item| item.is_in_doubt);
+        self.has_loss || is_in_doubt || !self.steps(Removals::AsNeeded).is_empty()
     }
 
     /// Whether the listings suffice. If they are outdated, the read or the write of this one object fails.
     pub(crate) fn is_new_object(&self) -> bool {
-        self.target.is_empty() && matches!(&self.source[..], [only] if !only.is_marker() && !only.is_archived)
+        let is_plain = |item: &Item| !item.is_marker() && !item.is_archived && !item.is_in_doubt;
+        self.target.is_empty() && matches!(&self.source[..], [only] if is_plain(only))
     }
 
     /// Whether the target is no closer to the source than in an `earlier` read. The source may change all the time, and so may the

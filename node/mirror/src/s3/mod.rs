@@ -416,20 +416,24 @@ impl Store for S3 {
     }
 
     fn list<'a>(&'a self, bucket: &'a str) -> Listing<'a> {
-        let heads = self.keys(bucket, 1000).map_ok(move |(key, item)| async move {
+        let heads = self.keys(bucket, 1000).map(move |listed| async move {
+            let (key, listed) = listed?;
             let name = (bucket, &*key);
-            let item = if self.is_target {
-                self.head(name).await.map(Option::unwrap_or_default)
+            // Only a HEAD tells which object a target has.
+            let (described, fallback) = if self.is_target {
+                (self.head(name).await.map(Option::unwrap_or_default), Item::default())
             } else {
-                self.compared(name, item).await
+                (self.compared(name, listed.clone()).await, listed)
             };
-            match item {
+            match described {
+                Ok(item) => Ok((key, item)),
                 Err(error) if error.kind == Kind::Unavailable => Err(error),
-                // A blank differs from everything, so the key is read again, and its error is its own.
-                item => Ok((key, item.unwrap_or_default())),
+                // The key is read again, and its error is its own.
+                Err(_) => Ok((key, Item { is_in_doubt: true, ..fallback })),
             }
         });
-        heads.try_buffered(HEADS_MAX).boxed()
+        // Unlike `try_buffered`, it yields the keys of a page before the error of the next.
+        heads.buffered(HEADS_MAX).boxed()
     }
 
     async fn versions(&self, name @ (bucket, key): Name<'_>) -> Result<Vec<Item>> {
