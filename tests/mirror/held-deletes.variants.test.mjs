@@ -213,19 +213,29 @@ test("a held delete ends although the source lists its object and refuses to des
   assert.deepEqual(await keysOf(site, "docs"), ["report"]);
 });
 
-test("a held delete outlasts a pass in which an S3 target refuses to describe its object", async (t) => {
-  const { minio, site } = await startSides(t);
-  let refuses = false;
-  const proxy = await startProxy(site.scope, minio, (method, key) => refuses && method === "HEAD" && key === "report" && "foreign");
-  const mirror = new Mirror(site.scope, site, proxy, "--bucket=docs");
-  await minio.s3.createBucket({ Bucket: "docs" });
-  for (const key of [KEY, "docs/kept"]) await site.put(key, "x");
-  await mirror.pass();
-  await site.object("DELETE", KEY);
-  assert.equal((await mirror.pass(1, "--max-deletes=0")).held_deletes, 1);
-  refuses = true;
-  assert.equal((await mirror.pass(1, "--max-deletes=0")).failures, 1);
-  refuses = false;
+for (const isPageLate of [false, true]) {
+  test(`a held delete outlasts a pass in which an S3 target refuses to describe its object${isPageLate ? ", and its page arrives late" : ""}`, async (t) => {
+    const { minio, site } = await startSides(t);
+    let refuse = () => undefined;
+    const proxy = await startProxy(site.scope, minio, (method, key) => method === "HEAD" && key === "report" && refuse());
+    const mirror = new Mirror(site.scope, site, proxy, "--bucket=docs");
+    await minio.s3.createBucket({ Bucket: "docs" });
+    for (const key of [KEY, "docs/kept"]) await site.put(key, "x");
+    await mirror.pass();
+    await site.object("DELETE", KEY);
+    assert.equal((await mirror.pass(1, "--max-deletes=0")).held_deletes, 1);
 
-  assert.match(await mirror.exits(4, "--promote"), /has 1 held deletes/);
-});
+    // A page that is missing at the start of the comparison looks like one that another mirror has reserved.
+    const page = { Bucket: "docs", Key: ".holdfast-mirror.held-0" };
+    const Body = await (await minio.s3.getObject(page)).Body.transformToString();
+    if (isPageLate) await minio.s3.deleteObject(page);
+    refuse = async () => {
+      if (isPageLate) await minio.s3.putObject({ ...page, Body });
+      return "foreign";
+    };
+    assert.equal((await mirror.pass(1, "--max-deletes=0")).failures, 1);
+    refuse = () => undefined;
+
+    assert.match(await mirror.exits(4, "--promote"), /has 1 held deletes/);
+  });
+}

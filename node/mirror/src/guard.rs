@@ -40,6 +40,8 @@ struct State {
     unsaved: Vec<Held>,
     /// What the log holds, as of the last comparison's start and this mirror's entries since.
     held: HeldIndex<KeyHash>,
+    /// The first page that was missing at the last comparison's start.
+    first_gap: Option<u64>,
     /// The losses without evidence that the last verdict has allowed, and that are yet to be made.
     allowed: Losses,
     target_versions: u64,
@@ -281,11 +283,12 @@ impl Guard {
 
     /// Reads the stored state again, to which another mirror may have added. The caller keeps saves out.
     async fn reload(&self) -> Result<()> {
-        let Log { holds, mut index } = Log::read(self.ledger()).await?;
+        let Log { holds, mut index, first_gap } = Log::read(self.ledger()).await?;
         let mut state = self.state.lock();
         state.unsaved.iter().for_each(|entry| entry.replay(&mut index));
         state.stored = holds;
         state.held = index;
+        state.first_gap = first_gap;
         Ok(())
     }
 
@@ -319,6 +322,8 @@ impl Guard {
         // The losses of a key that has failed are not in the tally.
         let may_miss_losses = tally.has_gaps || tally.failed > 0 && !self.state.lock().held.is_empty();
         let is_settled = tally.losses.unproven == 0 && !may_miss_losses;
+        // Nor has anything confirmed its deletes on a page that another mirror was about to write.
+        let first_page = self.state.lock().first_gap.filter(|_| tally.failed > 0).unwrap_or(first_page);
         let change = |holds: &mut Holds| {
             holds.held.start = holds.held.start.max(first_page);
             holds.is_doubted =

@@ -37,6 +37,8 @@ impl Held {
 pub(crate) struct Log {
     pub(crate) holds: Holds,
     pub(crate) index: HeldIndex<KeyHash>,
+    /// The first page that a mirror has reserved, and may still write.
+    pub(crate) first_gap: Option<u64>,
 }
 
 impl Log {
@@ -44,12 +46,15 @@ impl Log {
         for _ in 0..ATTEMPTS_MAX {
             let holds: Holds = ledger.read().await?;
             let mut index = HeldIndex::default();
+            let mut first_gap = None;
             for number in holds.held.clone() {
-                ledger.read_page::<Vec<Held>>(number).await?.iter().for_each(|held| held.replay(&mut index));
+                let page: Vec<Held> = ledger.read_page(number).await?;
+                page.iter().for_each(|held| held.replay(&mut index));
+                first_gap = first_gap.or(page.is_empty().then_some(number));
             }
             // A page that a running mirror has dropped meanwhile reads as empty.
             if holds.held.is_empty() || ledger.read::<Holds>().await?.held.start == holds.held.start {
-                return Ok(Self { holds, index });
+                return Ok(Self { holds, index, first_gap });
             }
         }
         let cause = format!("a mirror keeps rewriting the held deletes of bucket {}: stop it", ledger.bucket);

@@ -44,7 +44,7 @@ impl Promotion<'_> {
         let mut visited = BTreeSet::new();
         let mut count = 0;
         loop {
-            let Log { holds, mut index } = Log::read(ledger).await?;
+            let Log { holds, mut index, .. } = Log::read(ledger).await?;
             for number in holds.held {
                 let page: Vec<Held> = ledger.read_page(number).await?;
                 let keys = page.iter().filter_map(|Held { key, .. }| {
@@ -69,7 +69,7 @@ impl Promotion<'_> {
     /// Names the objects that the source has deleted and written again, and that therefore stay. Answers whether there are any.
     pub(super) async fn report_overwritten(&self, bucket: &str) -> Result<bool> {
         let ledger = self.ledger(bucket);
-        let Log { holds, mut index } = Log::read(ledger).await?;
+        let Log { holds, mut index, .. } = Log::read(ledger).await?;
         if !index.has_overwritten() {
             return Ok(false);
         }
