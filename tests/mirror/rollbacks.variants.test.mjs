@@ -120,7 +120,8 @@ test("a snapshot from just before the last change that has crossed is noticed", 
   const rollBack = await snapshot(a);
   await caughtUp();
   await a.cli.run("share", "revoke", "docs", link.id);
-  await follower.until("the revocation has crossed", async () => (await follower.metric("deleted_total", "docs")) > 0);
+  // The link and the pointer that indexes it cross in either order.
+  await follower.until("the revocation has crossed", async () => (await follower.metric("deleted_total", "docs")) === 2);
   follower.kill("SIGKILL");
   await rollBack();
 
