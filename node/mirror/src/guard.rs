@@ -323,9 +323,12 @@ impl Guard {
         let may_miss_losses = tally.has_gaps || tally.failed > 0 && !self.state.lock().held.is_empty();
         let is_settled = tally.losses.unproven == 0 && !may_miss_losses;
         // Nor has anything confirmed its deletes on a page that another mirror was about to write.
-        let first_page = self.state.lock().first_gap.filter(|_| tally.failed > 0).unwrap_or(first_page);
+        let gap = self.state.lock().first_gap.filter(|_| tally.failed > 0);
         let change = |holds: &mut Holds| {
-            holds.held.start = holds.held.start.max(first_page);
+            holds.held.start = holds.held.start.max(gap.unwrap_or(first_page));
+            if gap.is_some() {
+                holds.awaited_from = holds.awaited_from.max(first_page);
+            }
             holds.is_doubted =
                 hold.is_some_and(|hold| hold != Hold::Limit) || holds.is_doubted && !is_settled;
             // AWS also changes the date when a bucket's policy is edited.

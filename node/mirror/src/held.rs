@@ -50,7 +50,8 @@ impl Log {
             for number in holds.held.clone() {
                 let page: Vec<Held> = ledger.read_page(number).await?;
                 page.iter().for_each(|held| held.replay(&mut index));
-                first_gap = first_gap.or(page.is_empty().then_some(number));
+                let is_awaited = page.is_empty() && number >= holds.awaited_from;
+                first_gap = first_gap.or(is_awaited.then_some(number));
             }
             // A page that a running mirror has dropped meanwhile reads as empty.
             if holds.held.is_empty() || ledger.read::<Holds>().await?.held.start == holds.held.start {

@@ -73,6 +73,8 @@ pub(crate) struct Holds {
     pub(crate) budget: DeleteBudget,
     /// The pages of [`Held`]. They may name versions that have gone since.
     pub(crate) held: Range<u64>,
+    /// A page before this one that is still missing has outlasted a whole comparison, and is no longer awaited.
+    pub(crate) awaited_from: u64,
     /// The losses are held for lack of evidence.
     pub(crate) is_doubted: bool,
     /// The creation date of an S3 source's bucket.
