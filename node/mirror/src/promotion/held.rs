@@ -10,6 +10,7 @@ use holdfast_core::versions::{VersionId, marker};
 
 use super::{HeldDeletes, Promotion};
 use crate::error::Result;
+use crate::guard::weakens_lock;
 use crate::held::{Held, Log, copy_id, key_hash};
 use crate::item::Item;
 use crate::ledger::Holds;
@@ -93,6 +94,7 @@ impl Promotion<'_> {
     ) -> Result<u64> {
         let versions = self.target.versions(name).await?;
         let ids = Vec::from_iter(versions.iter().map(copy_id));
+        let stays_hidden = has_own_marker(&versions, held);
         let mut count = 0;
         if self.held_deletes == Some(HeldDeletes::Apply) && needs_marker(&ids, held) {
             if deletes {
@@ -103,6 +105,10 @@ impl Promotion<'_> {
             }
             self.observer.on_notice(&format!(
                 "{bucket}/{key} gets a delete marker: its later changes at the source never crossed, so the versions that remain are outdated"
+            ));
+        } else if stays_hidden {
+            self.observer.on_notice(&format!(
+                "{bucket}/{key} stays hidden by a delete marker, which an interrupted --held-deletes apply may have added"
             ));
         }
         // The oldest first, so that no step shows a version that is to go as well.
@@ -119,13 +125,20 @@ impl Promotion<'_> {
             self.observer.on_change(&Change {
                 done: deletes,
                 held: self.held_deletes != Some(HeldDeletes::Apply),
-                returns: self.held_deletes == Some(HeldDeletes::Drop),
+                returns: self.held_deletes == Some(HeldDeletes::Drop) && !stays_hidden,
+                unlocks: self.held_deletes != Some(HeldDeletes::Drop) && weakens_lock(copy, &Item::default()),
                 ..Change::new(Action::Delete, bucket, key, copy)
             });
             count += 1;
         }
         Ok(count)
     }
+}
+
+/// Whether the key ends in a delete marker, although it needed one when its deletes were held.
+fn has_own_marker(versions: &[Item], held: &BTreeMap<CopyId, HeldDelete>) -> bool {
+    let is_hidden = versions.last().is_some_and(|top| top.is_marker() && !held.contains_key(&copy_id(top)));
+    is_hidden && held.values().any(|held| held.outdated.is_some())
 }
 
 fn new_marker() -> Item {
