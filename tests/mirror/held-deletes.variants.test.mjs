@@ -9,6 +9,7 @@ import { test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
 import { forEachNumber, MIB } from "../harness/server.mjs";
+import { until } from "../harness/wait.mjs";
 import { startSides } from "./minio-sides.mjs";
 import { startProxy } from "./s3-store.mjs";
 import { anonymousStatus, corrupt, keysOf, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
@@ -151,6 +152,51 @@ test("a deleted object that the source has written again is neither deleted nor 
   assert.match(await mirror.exits(4, ...APPLY), /docs\/report is outdated.*--loosen-settings/s);
   await mirror.exits(0, ...APPLY, "--loosen-settings");
   assert.equal((await b.object("GET", KEY)).text, "secret");
+});
+
+test("a link that is newer than a delete or an overwrite is not turned on unasked", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  for (const key of [KEY, "docs/other"]) await a.put(key, "secret");
+  const older = await a.json("share", "create", "docs/other");
+  await mirror.pass();
+  const body = randomBytes(MIB + 1);
+  await a.put(KEY, body);
+  const newer = await a.json("share", "create", KEY);
+  await corrupt(a, [body]);
+  assert.equal((await mirror.pass(1)).failures, 1);
+
+  const refusal = await mirror.exits(4, "--promote");
+  assert.match(refusal, /1 share links and grants of bucket docs may be newer than its objects.*--loosen-settings/);
+  assert.deepEqual([refusal.includes(older.id), refusal.includes(newer.id)], [false, true]);
+  await mirror.exits(0, "--promote", "--loosen-settings");
+});
+
+test("a promotion shows the locks that it lifts, and the keys that an interrupted one has hidden", async (t) => {
+  const [a, b] = await startSites(Scope.of(t));
+  const mirror = new Mirror(a.scope, a, b);
+  await setBucket(a, "docs", `${PRIVATE}\n[lock]`);
+  const putAll = (site, body) => forEachNumber(200, (number) => site.put(`docs/${number}`, body));
+  await putAll(a, "outdated");
+  await mirror.pass();
+  await mirror.exits(0, "--promote");
+  await putAll(a, "never crossed");
+  await a.s3.putObjectLegalHold({ Bucket: "docs", Key: "0", LegalHold: { Status: "ON" } });
+  await putAll(b, "current");
+  const back = reversed(a, b);
+  await back.exits(1, "--overwrite", "--max-deletes=0");
+  const preview = await back.lines(0, ...APPLY, "--dry-run");
+  assert.deepEqual(preview.filter((line) => line.unlocks).map(({ key }) => key), ["0"]);
+
+  const killed = back.spawn(...APPLY);
+  await until("it has added a marker", () => killed.stderr.includes("gets a delete marker"));
+  killed.kill("SIGKILL");
+  await killed.exited;
+  const output = await back.exits(0, "--promote", "--held-deletes=drop");
+  const served = await keysOf(a, "docs");
+  const keysIn = (pattern) => output.match(pattern) ?? [];
+  assert.deepEqual(keysIn(/(?<=docs\/)\d+(?= .*a deleted file returns)/g).sort(), served.sort());
+  assert.equal(keysIn(/stays hidden by a delete marker/g).length, 200 - served.length);
 });
 
 test("held deletes end when the source's data returns, although one key keeps failing", async (t) => {

@@ -58,8 +58,8 @@ pub struct MirrorCommand {
     /// With --promote: what becomes of the deletes that the mirror has held
     #[arg(long, value_name = "CHOICE", requires = "promote")]
     held_deletes: Option<HeldChoice>,
-    /// Accept that the target has missed a rotation of the data key. With --promote, also accept that a bucket's access was widened
-    /// after its objects were last in sync
+    /// Accept that the target has missed a rotation of the data key. With --promote, also accept that a bucket's access was widened,
+    /// or a link or grant was made, after its objects were last in sync
     #[arg(long)]
     loosen_settings: bool,
     /// With --promote: accept that a key lacks versions, because a mirror was killed while it rebuilt its history

@@ -102,7 +102,13 @@ impl Promotion<'_> {
                     "the mirror has held losses in bucket {bucket}: objects that it did not overwrite stay as they are"
                 ));
             }
-            self.describe(bucket, past.horizon.unix_ms).await?;
+            let recently_shared = self.describe(bucket, past.horizon.unix_ms).await?;
+            if recently_shared > 0 && !self.loosen_settings {
+                planned.refusals.push(format!(
+                    "{recently_shared} share links and grants of bucket {bucket} may be newer than its objects, and so reach files that \
+                     were deleted or replaced before them: run one pass, or check them and pass --loosen-settings"
+                ));
+            }
             let keeps_deleted = self.report_overwritten(bucket).await?;
             outdated.extend(keeps_deleted.then(|| bucket.clone()));
             let settled = past.horizon.config.as_deref().filter(|_| !keeps_deleted);
@@ -268,8 +274,9 @@ impl Promotion<'_> {
         Ok(warnings)
     }
 
-    /// Says which writes may be lost, and counts the links and grants. A preview also names them.
-    async fn describe(&self, bucket: &str, synced_unix_ms: Option<u64>) -> Result<()> {
+    /// Says which writes may be lost, and counts the links and grants. A preview also names them. Answers how many have changed since
+    /// the objects were last in sync, and always names those: a link crosses sooner than an earlier upload.
+    async fn describe(&self, bucket: &str, synced_unix_ms: Option<u64>) -> Result<u64> {
         self.observer.on_notice(&match synced_unix_ms {
             Some(unix_ms) => format!(
                 "bucket {bucket} has every change of the source up to {}; later writes, deletes and revocations may be lost",
@@ -278,12 +285,19 @@ impl Promotion<'_> {
             None => format!("it is unknown up to when bucket {bucket} has the source's changes"),
         });
         let mut shared = 0;
+        let mut recent = 0;
         let mut listing = self.target.list(bucket);
         while let Some((key, item)) = listing.try_next().await?.filter(|(key, _)| key.starts_with(ROW)) {
-            shared += u64::from(is_live(&key, &item));
-            if self.dry_run && is_live(&key, &item) {
+            if !is_live(&key, &item) {
+                continue;
+            }
+            let is_recent = synced_unix_ms.is_none_or(|unix_ms| item.modified_unix_ms > unix_ms);
+            shared += 1;
+            recent += u64::from(is_recent);
+            if self.dry_run || is_recent {
                 let access = Shared::read(self.target, (bucket, &key), &item).await?.access;
-                self.observer.on_notice(&format!("{}: {access}", key.trim_start_matches(ROW)));
+                let remark = if is_recent { "; it may be newer than the objects" } else { "" };
+                self.observer.on_notice(&format!("{}: {access}{remark}", key.trim_start_matches(ROW)));
             }
         }
         if shared > 0 {
@@ -291,6 +305,6 @@ impl Promotion<'_> {
                 "{shared} share links and grants of bucket {bucket} are turned on by its promotion"
             ));
         }
-        Ok(())
+        Ok(recent)
     }
 }
