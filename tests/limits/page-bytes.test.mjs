@@ -13,6 +13,8 @@ import { operationId } from "./operation-id.mjs";
 import { decode, decodeAll, encode, frame } from "./protobuf.mjs";
 import { encodeRequest } from "./schema.mjs";
 
+/** A debug build on a busy machine can need more than the default 10 s to read 1,000 of these heads. */
+const LONG_DEADLINE = { "grpc-timeout": "55S" };
 const WITH_ATTRIBUTES = { "x-holdfast-attributes": "1" };
 /** Every tenth key is in a folder of its own, so that common prefixes lie on both sides of a page's end. */
 const KEYS = Array.from({ length: 1000 }, (_, at) => `${1000 + at}${at % 10 === 5 ? "/" : "-"}`.padEnd(1024, "k"));
@@ -37,8 +39,9 @@ test("listings of the largest heads", async (t) => {
   const secrets = await createSecrets(scope);
   const { cli, url } = await Server.start(scope, "node", { secrets });
   await cli.run("bucket", "create", "b", await cli.file("versioning = true"));
-  const plain = connect(url);
-  scope.defer(() => plain.destroy());
+  const connection = connect(url);
+  scope.defer(() => connection.destroy());
+  const plain = { request: (headers) => connection.request({ ...headers, ...LONG_DEADLINE }) };
   const withAttributes = { request: (headers) => plain.request({ ...headers, ...WITH_ATTRIBUTES }) };
   const mutation = (type, key) => encodeRequest(type, { bucket: "b", key, op_id: operationId() });
   const put = (key) => call(withAttributes, secrets.adminKey, "Objects/Put", [Buffer.concat([mutation("PutRequest", key), LARGEST_HEAD])]);
@@ -77,7 +80,7 @@ test("listings of the largest heads", async (t) => {
 
   await t.test("a watch", async () => {
     const headers = { ":method": "POST", ":path": "/holdfast.v1.Watch/Watch", ...GRPC_HEADERS, ...bearer(secrets.adminKey) };
-    const stream = withAttributes.request(headers);
+    const stream = connection.request({ ...headers, ...WITH_ATTRIBUTES });
     stream.end(frame(encodeRequest("WatchRequest", { bucket: "b" })));
     const pages = [];
     for await (const message of messagesOf(stream)) {
