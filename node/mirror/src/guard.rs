@@ -322,7 +322,7 @@ impl Guard {
         // The losses of a key that has failed are not in the tally.
         let may_miss_losses = tally.has_gaps || tally.failed > 0 && !self.state.lock().held.is_empty();
         let is_settled = tally.losses.unproven == 0 && !may_miss_losses;
-        // Nor has anything confirmed its deletes on a page that another mirror was about to write.
+        // A failed key may have held deletes on a page that another mirror was about to write, and nothing has confirmed those.
         let gap = self.state.lock().first_gap.filter(|_| tally.failed > 0);
         let change = |holds: &mut Holds| {
             holds.held.start = holds.held.start.max(gap.unwrap_or(first_page));

@@ -38,7 +38,7 @@ pub struct Item {
     pub(crate) is_hidden: bool,
     /// An S3 target has taken it only without its tags.
     pub(crate) lacks_tags: bool,
-    /// An S3 store has listed it, and refused to describe it. Of a target's object nothing is known then.
+    /// An S3 store has listed this version, and refused the request for its attributes. At a target, all other fields are then empty.
     pub(crate) is_in_doubt: bool,
 }
 

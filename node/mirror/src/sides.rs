@@ -47,7 +47,7 @@ pub(crate) enum Effect<'a> {
 }
 
 impl<'a> Effect<'a> {
-    /// The version that it deletes, with or without a delete marker in its place.
+    /// The version that this effect deletes, with or without a delete marker in its place.
     pub(crate) fn as_delete(self) -> Option<&'a Item> {
         match self {
             Self::Removes { old } => Some(old),
@@ -65,7 +65,7 @@ impl Sides {
         Ok(Self::new(run, source, target))
     }
 
-    /// The same versions of the source, beside those that the target has now.
+    /// Reads the key at the target again, and keeps the source's versions as they were read.
     pub(crate) async fn reread_target(&self, run: &Run, pair: &Pair, key: &str) -> Result<Self> {
         let target = run.target.versions((&pair.to, key)).await.map_err(Error::at_target)?;
         Ok(Self { source: self.source.clone(), target, ..*self })
