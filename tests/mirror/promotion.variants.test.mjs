@@ -1,12 +1,14 @@
 // A promotion beside a mirror that still runs never undoes what that has brought.
 
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 
 import { Scope } from "../harness/scope.mjs";
+import { MIB } from "../harness/server.mjs";
 import { addUser, mcAdmin, reads } from "./accounts.mjs";
-import { LAST_REQUEST, overtaken, REHEARSAL } from "./overtaking.mjs";
-import { anonymousStatus, keysOf, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
+import { AFTER_REVIEW, LAST_REQUEST, overtaken, REHEARSAL } from "./overtaking.mjs";
+import { anonymousStatus, corrupt, keysOf, Mirror, reversed, setBucket, startSites } from "./sites.mjs";
 
 for (const [delayed, moment] of [[REHEARSAL, "its rehearsal"], [LAST_REQUEST, "its last request"]]) {
   test(`a bucket that became private during ${moment} stays private`, async (t) => {
@@ -23,6 +25,29 @@ for (const [delayed, moment] of [[REHEARSAL, "its rehearsal"], [LAST_REQUEST, "i
     assert.deepEqual(await keysOf(b, "docs"), ["secret"]);
     await mirror.exits(0, "--promote");
     assert.equal(await anonymousStatus(b, "docs/secret"), 401);
+  });
+}
+
+for (const [delayed, moment, flags, code, outcome] of [
+  [AFTER_REVIEW, "after its review", [], 4, /was not promoted/],
+  [LAST_REQUEST, "during its last request", [], 4, /was promoted, but/],
+  [LAST_REQUEST, "during its last request", ["--loosen-settings"], 0, /may be newer than the objects/],
+]) {
+  test(`a link that overtakes its upload ${moment} is named${flags.length > 0 ? " despite --loosen-settings" : ""}`, async (t) => {
+    const scope = Scope.of(t);
+    const [a, b] = await startSites(scope);
+    const mirror = new Mirror(scope, a, b);
+    await Promise.all([setBucket(a, "pub", "public_read = true"), a.put("docs/report", "secret")]);
+    await mirror.pass();
+    const body = randomBytes(MIB + 1);
+    await a.put("docs/report", body);
+    const link = await a.json("share", "create", "docs/report");
+    await corrupt(a, [body]);
+
+    const slow = await overtaken(a, b, delayed, () => mirror.pass(1));
+    const output = await slow.exits(code, "--promote", ...flags);
+    assert.match(output, outcome);
+    assert.ok(output.includes(link.id), output);
   });
 }
 

@@ -4,6 +4,7 @@ use holdfast::{ImportedSetting, ImportedSettings};
 use holdfast_proto::v1::ImportSettingsRequest;
 
 use super::rebuilds::NewRebuilds;
+use super::sharing::Named;
 use super::{HeldDeletes, Promoted, Promotion, export_of};
 use crate::error::{Kind, Result};
 use crate::ledger::Standing;
@@ -15,6 +16,7 @@ impl Promotion<'_> {
         &self,
         request: ImportSettingsRequest,
         buckets: &[String],
+        mut named: Named,
     ) -> Result<ImportedSettings> {
         for bucket in buckets {
             if self.held_deletes == Some(HeldDeletes::Apply) {
@@ -31,6 +33,14 @@ impl Promotion<'_> {
             return Err(Kind::Conflict
                 .because(format!("{} was not promoted, because {unfinished}", buckets.join(", "))));
         }
+        let source = source_of(&request);
+        if !self.loosen_settings && self.has_late_sharing(source, buckets, &mut named).await? {
+            return Err(Kind::Conflict.because(format!(
+                "a running mirror has brought links or grants that may be newer than the objects, so {} was not promoted: stop the \
+                 mirror, and promote again",
+                buckets.join(", ")
+            )));
+        }
         // The nodes repeat this check within their write.
         if self.is_overtaken(&request).await? {
             return Err(Kind::Conflict.because(format!(
@@ -42,9 +52,15 @@ impl Promotion<'_> {
             self.observer.on_notice("waiting until no write of a mirror can be under way");
         }
         let mut done = self.import(request.clone()).await?;
+        let has_late_sharing = self.has_late_sharing(source, buckets, &mut named).await.map_err(|error| {
+            error.about(format_args!(
+                "{} was promoted, but its links and grants are unchecked",
+                buckets.join(", ")
+            ))
+        })?;
         // The nodes know only of exports that have changed their settings. A mirror of version 0.3.0 sends them none.
         if self.is_overtaken(&request).await? {
-            let late = self.catch_up(source_of(&request), buckets).await.map_err(|error| {
+            let late = self.catch_up(source, buckets).await.map_err(|error| {
                 Kind::Conflict.because(format!(
                     "{} was promoted, but lacks the settings that a running mirror has just brought: compare them with the source's ({})",
                     buckets.join(", "),
@@ -53,6 +69,13 @@ impl Promotion<'_> {
             })?;
             done.items.retain(|item| late.iter().all(|later| later.name != item.name));
             done.items.extend(late);
+        }
+        if has_late_sharing && !self.loosen_settings {
+            return Err(Kind::Conflict.because(format!(
+                "{} was promoted, but a running mirror has just brought links or grants that may be newer than the objects: check \
+                 those that are named, and revoke them if need be",
+                buckets.join(", ")
+            )));
         }
         Ok(done)
     }
@@ -74,7 +97,7 @@ impl Promotion<'_> {
         }
         self.observer.on_notice("a running mirror has brought later settings, which are merged as well");
         let mut planned = Promoted::default();
-        let request = self.plan(source.to_owned(), buckets.to_vec(), &mut planned).await?;
+        let (request, _) = self.plan(source.to_owned(), buckets.to_vec(), &mut planned).await?;
         if !planned.refusals.is_empty() {
             return Err(Kind::Conflict.because("they conflict, widen access or came with held deletes"));
         }

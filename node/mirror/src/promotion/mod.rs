@@ -4,6 +4,7 @@ mod fence;
 mod held;
 mod rebuilds;
 mod review;
+mod sharing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +41,7 @@ pub struct Promotion<'a> {
     pub held_deletes: Option<HeldDeletes>,
     /// Also promote a bucket whose access was widened after its objects were last in sync.
     pub loosen_settings: bool,
-    /// Also promote a bucket with a key whose rebuild was interrupted.
+    /// Also promote a bucket with a key whose rebuild was interrupted, and apply unconfirmed held deletes.
     pub accept_loss: bool,
 }
 
@@ -67,8 +68,8 @@ impl Promotion<'_> {
             if self.dry_run || !planned.refusals.is_empty() {
                 return Ok(planned);
             }
-            for (request, (buckets, settings)) in requests.into_iter().zip(&mut planned.sources) {
-                settings.items = self.promote(request, buckets).await?.items;
+            for ((request, named), (buckets, settings)) in requests.into_iter().zip(&mut planned.sources) {
+                settings.items = self.promote(request, buckets, named).await?.items;
             }
             Ok(planned)
         })

@@ -1,15 +1,14 @@
 //! Rehearses the promotion of one source's buckets, and finds what the operator must know or decide first.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, UNIX_EPOCH};
 
-use futures_util::TryStreamExt as _;
 use holdfast::{ImportedSetting, ImportedSettings};
 use holdfast_proto::v1::mirror_change::Prefer;
 use holdfast_proto::v1::{ImportSettingsRequest, MirrorChange};
 use node_settings::backup::Export;
 
 use super::rebuilds::NewRebuilds;
+use super::sharing::Named;
 use super::{Promoted, Promotion, export_of};
 use crate::error::{Kind, Result};
 use crate::ledger::{Filled, Holds, Standing};
@@ -19,16 +18,16 @@ use crate::readable::Suspects;
 use crate::report::LeftBehind;
 use crate::run::{configs_in, survey_target};
 use crate::settings::{Saved, widens};
-use crate::sharing::{ROW, Shared, is_live};
 
 impl Promotion<'_> {
-    /// Adds one source's buckets to `planned`, and answers the request that promotes them.
+    /// Adds one source's buckets to `planned`, and answers the request that promotes them, with the links and grants that
+    /// the operator was warned of.
     pub(super) async fn plan(
         &self,
         source: String,
         buckets: Vec<String>,
         planned: &mut Promoted,
-    ) -> Result<ImportSettingsRequest> {
+    ) -> Result<(ImportSettingsRequest, Named)> {
         // First, because a mirror that finishes changes what there is to review.
         let unfinished = self.wait_for_rebuilds(&buckets, NewRebuilds::Allow).await?;
         let saved = Saved::read(self.target, &source).await?;
@@ -86,6 +85,7 @@ impl Promotion<'_> {
             .warnings
             .extend(arrivals.values().any(|it| it.may_hide_keys).then(|| HIDDEN_KEYS.to_owned()));
         let mut outdated = Vec::new();
+        let mut named = Named::new();
         for bucket in &buckets {
             let ledger = self.ledger(bucket);
             let past = ledger.past(&source).await?.unwrap_or_default();
@@ -102,7 +102,7 @@ impl Promotion<'_> {
                     "the mirror has held losses in bucket {bucket}: objects that it did not overwrite stay as they are"
                 ));
             }
-            let recently_shared = self.describe(bucket, past.horizon.unix_ms).await?;
+            let recently_shared = self.describe(bucket, past.horizon.unix_ms, &mut named).await?;
             if recently_shared > 0 && !self.loosen_settings {
                 planned.refusals.push(format!(
                     "{recently_shared} share links and grants of bucket {bucket} may be newer than its objects, and so reach files that \
@@ -129,7 +129,7 @@ impl Promotion<'_> {
             self.review_arrivals(&buckets, &arrivals, &outdated, planned).await?;
         }
         planned.sources.push((buckets, settings));
-        Ok(request)
+        Ok((request, named))
     }
 
     /// A warning, if the target may be unable to read some objects of these buckets.
@@ -272,39 +272,5 @@ impl Promotion<'_> {
             warnings.push(format!("bucket {bucket} was promoted before, and lacks the source's later writes and revocations{advice}"));
         }
         Ok(warnings)
-    }
-
-    /// Says which writes may be lost, and counts the links and grants. A preview also names them. Answers how many have changed since
-    /// the objects were last in sync, and always names those: a link crosses sooner than an earlier upload.
-    async fn describe(&self, bucket: &str, synced_unix_ms: Option<u64>) -> Result<u64> {
-        self.observer.on_notice(&match synced_unix_ms {
-            Some(unix_ms) => format!(
-                "bucket {bucket} has every change of the source up to {}; later writes, deletes and revocations may be lost",
-                humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms))
-            ),
-            None => format!("it is unknown up to when bucket {bucket} has the source's changes"),
-        });
-        let mut shared = 0;
-        let mut recent = 0;
-        let mut listing = self.target.list(bucket);
-        while let Some((key, item)) = listing.try_next().await?.filter(|(key, _)| key.starts_with(ROW)) {
-            if !is_live(&key, &item) {
-                continue;
-            }
-            let is_recent = synced_unix_ms.is_none_or(|unix_ms| item.modified_unix_ms > unix_ms);
-            shared += 1;
-            recent += u64::from(is_recent);
-            if self.dry_run || is_recent {
-                let access = Shared::read(self.target, (bucket, &key), &item).await?.access;
-                let remark = if is_recent { "; it may be newer than the objects" } else { "" };
-                self.observer.on_notice(&format!("{}: {access}{remark}", key.trim_start_matches(ROW)));
-            }
-        }
-        if shared > 0 {
-            self.observer.on_notice(&format!(
-                "{shared} share links and grants of bucket {bucket} are turned on by its promotion"
-            ));
-        }
-        Ok(recent)
     }
 }
