@@ -285,3 +285,84 @@ for (const isPageLate of [false, true]) {
     assert.match(await mirror.exits(4, "--promote"), /has 1 held deletes/);
   });
 }
+
+for (const hasFailure of [false, true]) {
+  test(`a slow mirror's held delete is not applied after another has seen its object${hasFailure ? " and failed on a further key" : ""}`, async (t) => {
+    const { store, minio, site, inward } = await startSides(t);
+    let choose = () => undefined;
+    const mirror = inward("docs", await startProxy(site.scope, minio, (_method, key, query) => choose(key, query)));
+    await minio.s3.createBucket({ Bucket: "docs" });
+    await minio.s3.putObject({ ...NAME, Body: "kept" });
+    await mirror.pass();
+    await store.restart("empty");
+    await minio.s3.createBucket({ Bucket: "docs" });
+
+    // The slow mirror learns that the object is missing only after the source has it again, and another pass has ended.
+    const meanwhile = Promise.withResolvers();
+    const passMeanwhile = async () => {
+      choose = (key) => key === "unreadable" && "foreign";
+      await store.restart("data");
+      if (hasFailure) await minio.s3.putObject({ Bucket: "docs", Key: "unreadable", Body: "x" });
+      assert.equal((await mirror.pass(hasFailure ? 1 : 0)).failures, hasFailure ? 1 : 0);
+    };
+    choose = (key) => key === "report" && (() => passMeanwhile().then(meanwhile.resolve, meanwhile.reject));
+    const [slow] = await Promise.all([mirror.pass(1, "--max-deletes=0"), meanwhile.promise]);
+    assert.equal(slow.held_deletes, 1);
+
+    assert.match(await mirror.exits(4, "--promote"), /has 1 held deletes.*--accept-loss/);
+    assert.match(await mirror.exits(4, ...APPLY), /docs\/report has an unconfirmed held delete.*run one pass/s);
+    assert.deepEqual(await keysOf(site, "docs"), ["report"]);
+    await mirror.pass(hasFailure ? 1 : 0);
+    await mirror.exits(0, ...APPLY);
+    assert.deepEqual(await keysOf(site, "docs"), ["report"]);
+  });
+}
+
+async function editNote({ s3 }, kind, edit) {
+  const name = { Bucket: "docs", Key: `.holdfast-mirror.${kind}` };
+  const note = JSON.parse(await (await s3.getObject(name)).Body.transformToString());
+  await s3.putObject({ ...name, Body: JSON.stringify(edit(note)) });
+}
+
+test("a held delete from before another mirror's horizon needs --accept-loss", async (t) => {
+  const { minio, site, outward } = await startSides(t);
+  const mirror = outward("docs");
+  await minio.s3.createBucket({ Bucket: "docs" });
+  for (const key of [KEY, "docs/kept"]) await site.put(key, "x");
+  await mirror.pass();
+  await site.object("DELETE", KEY);
+  await mirror.exits(1, "--max-deletes=0");
+  assert.doesNotMatch(await mirror.exits(0, ...APPLY, "--dry-run"), /unconfirmed/);
+
+  // A service that knows nothing of the held delete moves the horizon without a comparison.
+  await editNote(minio, "horizon", (horizon) => ({ ...horizon, unix_ms: Date.now() }));
+
+  assert.match(await mirror.exits(4, ...APPLY), /1 held deletes of bucket docs are unconfirmed/);
+  await minio.s3.headObject(NAME);
+  await mirror.exits(0, ...APPLY, "--accept-loss");
+  await assert.rejects(minio.s3.headObject(NAME), { name: "NotFound" });
+});
+
+for (const aheadMs of [0, 3_600_000]) {
+  test(`a held delete whose page is written after two other passes is saved again${aheadMs ? ", also after a clock was ahead" : ""}`, async (t) => {
+    const { minio, site } = await startSides(t);
+    let choose = () => undefined;
+    const mirror = new Mirror(site.scope, site, await startProxy(site.scope, minio, (method, key) => choose(`${method} ${key}`)), "--bucket=docs");
+    await minio.s3.createBucket({ Bucket: "docs" });
+    for (const key of [KEY, "docs/kept"]) await site.put(key, "x");
+    await mirror.pass();
+    await editNote(minio, "holds", (holds) => ({ ...holds, compared_unix_ms: holds.compared_unix_ms + aheadMs }));
+    await site.object("DELETE", KEY);
+
+    const meanwhile = Promise.withResolvers();
+    const passMeanwhile = async () => {
+      choose = (request) => request === "HEAD report" && "foreign";
+      for (let round = 0; round < 2; round++) assert.equal((await mirror.pass(1, "--max-deletes=0")).failures, 1);
+      choose = () => undefined;
+    };
+    choose = (request) => request === "PUT .holdfast-mirror.held-0" && passMeanwhile().then(meanwhile.resolve, meanwhile.reject);
+    await Promise.all([mirror.pass(1, "--max-deletes=0"), meanwhile.promise]);
+
+    assert.match(await mirror.exits(4, "--promote"), /has 1 held deletes.*are unconfirmed/);
+  });
+}

@@ -114,7 +114,10 @@ async function putParts({ s3 }, object, sizes) {
   await s3.completeMultipartUpload({ ...object, UploadId, MultipartUpload: { Parts: await Promise.all(sizes.map(upload)) } });
 }
 
-/** `store` behind a proxy. `choose(method, key, query, incoming)` may delay each request, and name a fault for it. */
+/**
+ * `store` behind a proxy. `choose(method, key, query, incoming)` may delay each request, and name a fault for it. If it answers a
+ * function instead, the store's answer waits for that.
+ */
 export async function startProxy(scope, store, choose) {
   const forward = async (incoming, outgoing) => {
     const { method, url: path, headers } = incoming;
@@ -130,6 +133,7 @@ export async function startProxy(scope, store, choose) {
     if (fault === "corrupt" && method === "PUT") sent[0] ^= 1;
     const [answer] = await once(request(store.url, { method, path, headers }).end(sent), "response");
     let body = await buffer(answer);
+    if (typeof fault === "function") await fault();
     if (fault === "fronted") answer.headers.server = "nginx";
     if (fault === "corrupt" && method === "GET") body[0] ^= 1;
     if (fault === "omit") body = body.toString().replace(/<(Version|Contents)>.*?<\/\1>/s, (entry) => " ".repeat(entry.length));

@@ -1,7 +1,8 @@
 //! Which deletes a mirror holds in one bucket, and what a promotion does if it applies them.
 //!
-//! The target stores them as a log, in which the last entry of a version counts. Every look at a key with held deletes confirms or
-//! ends them, whether or not its sync then succeeds. So a comparison that has listed every key can drop the log before its start.
+//! The target stores them as a log, in which a version's latest look counts, whichever mirror has saved last. Every look at a key with
+//! held deletes confirms or ends them, whether or not its sync then succeeds. So a comparison that has listed every key can drop the
+//! log before its start, and a delete that was last seen before that start is unconfirmed: the source may have the version again.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -53,38 +54,83 @@ pub struct CopyView {
     pub successor: Successor,
 }
 
-/// How the mirror has come to see a key.
+/// One read of a key, or its entry in a listing.
 #[derive(Clone, Copy, Debug)]
-pub enum Look<'a> {
-    /// In the listing of the running comparison, which may be older than a read since the comparison's start.
-    Listed,
-    /// In a read by the only task that works on the key.
-    Read {
-        /// The versions whose deletes the mirror holds from now on.
-        holds: &'a [CopyId],
-    },
+pub struct Look<'a> {
+    /// When the read or the listing began.
+    pub unix_ms: u64,
+    /// The versions whose deletes the mirror holds from now on.
+    pub holds: &'a [CopyId],
+}
+
+/// An entry of the log, without its key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Logged {
+    /// The version that it is about.
+    pub copy: CopyId,
+    /// The time of the look that it is from.
+    pub seen_unix_ms: u64,
+    /// `None`: the delete is no longer held.
+    pub delete: Option<HeldDelete>,
+}
+
+/// Finds the entries of a log that count. `K` stands for a key.
+#[derive(Debug, Default)]
+pub struct HeldReplay<K> {
+    index: HeldIndex<K>,
+    /// When each of the other versions was last seen.
+    ended: BTreeMap<(K, CopyId), u64>,
+}
+
+impl<K: Copy + Ord> HeldReplay<K> {
+    /// Takes in the log's next entry.
+    pub fn add(&mut self, key: K, Logged { copy, seen_unix_ms, delete }: Logged) {
+        let name = (key, copy);
+        let held_unix_ms = self.index.entries.get(&name).map(|entry| entry.seen_unix_ms);
+        if held_unix_ms.max(self.ended.get(&name).copied()) > Some(seen_unix_ms) {
+            return;
+        }
+        if let Some(delete) = delete {
+            self.ended.remove(&name);
+            self.index.entries.insert(name, Entry { delete, seen_unix_ms, is_recent: false });
+        } else {
+            self.index.entries.remove(&name);
+            self.ended.insert(name, seen_unix_ms);
+        }
+        self.index.latest_unix_ms = self.index.latest_unix_ms.max(seen_unix_ms);
+    }
+
+    /// The log has ended.
+    pub fn finish(self) -> HeldIndex<K> {
+        self.index
+    }
 }
 
 /// The deletes that are held according to the log. `K` stands for a key.
 #[derive(Clone, Debug, Default)]
 pub struct HeldIndex<K> {
     entries: BTreeMap<(K, CopyId), Entry>,
+    latest_unix_ms: u64,
+    comparing_unix_ms: u64,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Debug)]
 struct Entry {
     delete: HeldDelete,
+    seen_unix_ms: u64,
     /// It was logged since the running comparison began.
     is_recent: bool,
 }
 
 impl<K: Copy + Ord> HeldIndex<K> {
-    /// Takes in an entry that was logged before the running comparison began. `None` ends a held delete.
-    pub fn replay(&mut self, key: K, copy: CopyId, delete: Option<HeldDelete>) {
-        match delete {
-            Some(delete) => self.entries.insert((key, copy), Entry { delete, is_recent: false }),
-            None => self.entries.remove(&(key, copy)),
-        };
+    /// The time of the latest look in the log that this index was replayed from.
+    pub fn latest_unix_ms(&self) -> u64 {
+        self.latest_unix_ms
+    }
+
+    /// A comparison begins, later than [`Self::latest_unix_ms`].
+    pub fn on_comparing(&mut self, unix_ms: u64) {
+        self.comparing_unix_ms = unix_ms;
     }
 
     /// Whether no delete is held.
@@ -102,6 +148,17 @@ impl<K: Copy + Ord> HeldIndex<K> {
         self.entries.values().any(|entry| entry.delete.successor == Successor::Object)
     }
 
+    /// Whether any key has [`Self::unconfirmed`] deletes.
+    pub fn has_unconfirmed(&self, checked_unix_ms: u64) -> bool {
+        self.entries.values().any(|entry| entry.is_unconfirmed(checked_unix_ms))
+    }
+
+    /// The held deletes of a key that were last seen before a mirror has checked the whole bucket.
+    pub fn unconfirmed(&self, key: K, checked_unix_ms: u64) -> Vec<CopyId> {
+        let entries = self.entries_of(key).filter(|(_, entry)| entry.is_unconfirmed(checked_unix_ms));
+        entries.map(|(copy, _)| copy).collect()
+    }
+
     /// Takes out the held deletes of a key.
     pub fn take(&mut self, key: K) -> BTreeMap<CopyId, HeldDelete> {
         let taken = self.entries.extract_if((key, CopyId::MIN)..=(key, CopyId::MAX), |_, _| true);
@@ -109,23 +166,23 @@ impl<K: Copy + Ord> HeldIndex<K> {
     }
 
     /// A listing has the key, but does not tell its versions. Answers the entries that keep its held deletes as they are.
-    pub fn on_unreadable(&mut self, key: K) -> Vec<(CopyId, Option<HeldDelete>)> {
+    pub fn on_unreadable(&mut self, key: K) -> Vec<Logged> {
         let entries = self.entries.range_mut((key, CopyId::MIN)..=(key, CopyId::MAX));
         let earlier = entries.filter_map(|((_, copy), entry)| {
             let was_recent = core::mem::replace(&mut entry.is_recent, true);
-            (!was_recent).then_some((*copy, Some(entry.delete)))
+            (!was_recent).then_some(entry.logged(*copy))
         });
         earlier.collect()
     }
 
-    /// Brings the held deletes of a key up to date, and answers the entries to log for that.
-    pub fn on_seen(&mut self, key: K, view: &KeyView, look: Look<'_>) -> Vec<(CopyId, Option<HeldDelete>)> {
+    /// Brings the held deletes of a key up to date, and answers the entries to log for that. A look that is older than they
+    /// are changes nothing.
+    pub fn on_seen(&mut self, key: K, view: &KeyView, look: Look<'_>) -> Vec<Logged> {
         let before = BTreeMap::from_iter(self.entries_of(key));
-        let mut added = match look {
-            Look::Listed if before.values().any(|entry| entry.is_recent) => return Vec::new(),
-            Look::Listed => Vec::new(),
-            Look::Read { holds } => holds.to_vec(),
-        };
+        if before.values().any(|entry| entry.seen_unix_ms > look.unix_ms) {
+            return Vec::new();
+        }
+        let mut added = look.holds.to_vec();
         added.sort_unstable();
         let is_held = |copy: &CopyView| {
             let is_named = before.contains_key(&copy.id) || added.binary_search(&copy.id).is_ok();
@@ -133,18 +190,20 @@ impl<K: Copy + Ord> HeldIndex<K> {
             is_named && copy.original.is_none() && !is_overwritten_marker
         };
         let outdated = view.outdated_after(|copy| is_held(copy) && copy.successor != Successor::Object);
+        let seen_unix_ms = look.unix_ms;
         let mut log = Vec::new();
         self.take(key);
         for copy in view.target.iter().filter(|copy| is_held(copy)) {
             let delete = HeldDelete { successor: copy.successor, outdated };
-            let entry = Entry { delete, is_recent: true };
-            self.entries.insert((key, copy.id), entry);
-            if before.get(&copy.id) != Some(&entry) {
-                log.push((copy.id, Some(delete)));
-            }
+            let entry = Entry { delete, seen_unix_ms, is_recent: true };
+            let logged = before.get(&copy.id).filter(|old| {
+                old.is_recent && old.delete == delete && old.seen_unix_ms >= self.comparing_unix_ms
+            });
+            self.entries.insert((key, copy.id), *logged.unwrap_or(&entry));
+            log.extend(logged.is_none().then(|| entry.logged(copy.id)));
         }
         let ended = before.into_keys().filter(|copy| !self.entries.contains_key(&(key, *copy)));
-        ended.map(|copy| (copy, None)).chain(log).collect()
+        ended.map(|copy| Logged { copy, seen_unix_ms, delete: None }).chain(log).collect()
     }
 
     /// The comparison has listed every key, and the log before its start is dropped.
@@ -155,6 +214,18 @@ impl<K: Copy + Ord> HeldIndex<K> {
     fn entries_of(&self, key: K) -> impl Iterator<Item = (CopyId, Entry)> {
         let entries = self.entries.range((key, CopyId::MIN)..=(key, CopyId::MAX));
         entries.map(|((_, copy), entry)| (*copy, *entry))
+    }
+}
+
+impl Entry {
+    fn logged(&self, copy: CopyId) -> Logged {
+        Logged { copy, seen_unix_ms: self.seen_unix_ms, delete: Some(self.delete) }
+    }
+
+    /// An entry that makes a promotion neither delete nor hide anything needs no confirmation.
+    fn is_unconfirmed(&self, checked_unix_ms: u64) -> bool {
+        let has_effect = self.delete.successor != Successor::Object || self.delete.outdated.is_some();
+        has_effect && self.seen_unix_ms < checked_unix_ms
     }
 }
 
@@ -209,9 +280,13 @@ mod tests {
         history.chars().map(CopyId::from).collect()
     }
 
+    fn read(holds: &[CopyId]) -> Look<'_> {
+        Look { unix_ms: 0, holds }
+    }
+
     fn held(source: &str, target: &str) -> HeldIndex<u8> {
         let mut index = HeldIndex::default();
-        index.on_seen(KEY, &view(source, target), Look::Read { holds: &ids(target) });
+        index.on_seen(KEY, &view(source, target), read(&ids(target)));
         index
     }
 
@@ -269,8 +344,9 @@ mod tests {
         let mut view = view("aB", "ab");
         view.target[1].successor = Successor::Marker;
         let mut index = HeldIndex::default();
-        let log = index.on_seen(KEY, &view, Look::Read { holds: &ids("b") });
-        assert_eq!(log, [('b'.into(), Some(HeldDelete { successor: Successor::Marker, outdated: None }))]);
+        let log = index.on_seen(KEY, &view, read(&ids("b")));
+        let delete = Some(HeldDelete { successor: Successor::Marker, outdated: None });
+        assert_eq!(log, [Logged { copy: 'b'.into(), seen_unix_ms: 0, delete }]);
         assert!(!needs_marker(&ids("ab"), &index.take(KEY)));
     }
 
@@ -280,29 +356,69 @@ mod tests {
         let mut view = view("b", "a");
         view.target[0].successor = Successor::Object;
         assert!(!index.has_overwritten());
-        index.on_seen(KEY, &view, Look::Read { holds: &[] });
+        index.on_seen(KEY, &view, read(&[]));
         assert!(index.has_overwritten());
         assert_eq!(served(index.clone(), "a"), Some('a'));
 
         view.source_markers.push(true);
-        index.on_seen(KEY, &view, Look::Read { holds: &[] });
+        index.on_seen(KEY, &view, read(&[]));
         assert_eq!(served(index, "a"), None);
     }
 
     #[test]
     fn a_look_holds_nothing_new_and_ends_what_the_target_lacks() {
         let mut index = held("b", "ab");
-        index.on_seen(KEY, &view("", "ab"), Look::Read { holds: &[] });
+        index.on_seen(KEY, &view("", "ab"), read(&[]));
         assert_eq!(Vec::from_iter(index.clone().take(KEY).into_keys()), ids("a"));
-        assert_eq!(index.on_seen(KEY, &view("ab", "b"), Look::Read { holds: &[] }), [('a'.into(), None)]);
+        let ended = Logged { copy: 'a'.into(), seen_unix_ms: 0, delete: None };
+        assert_eq!(index.on_seen(KEY, &view("ab", "b"), read(&[])), [ended]);
         assert!(index.is_empty());
+    }
+
+    fn replayed(log: &[Logged]) -> HeldIndex<u8> {
+        let mut replay = HeldReplay::default();
+        log.iter().for_each(|logged| replay.add(KEY, *logged));
+        replay.finish()
+    }
+
+    /// What a mirror logs that reads the one object at this time, and holds its delete if the source has lost it.
+    fn sync(index: &mut HeldIndex<u8>, unix_ms: u64, is_lost: bool) -> Vec<Logged> {
+        index.on_seen(KEY, &view(if is_lost { "" } else { "a" }, "a"), Look { unix_ms, holds: &ids("a") })
+    }
+
+    #[test]
+    fn the_latest_look_counts_whichever_mirror_saves_last() {
+        let mut index = HeldIndex::default();
+        let lost = sync(&mut index, 1, true)[0];
+        let returned = sync(&mut index, 2, false)[0];
+        let lost_again = sync(&mut index, 3, true)[0];
+        assert!(replayed(&[returned, lost]).is_empty());
+        for log in [[lost, lost_again, returned], [lost_again, returned, lost], [returned, lost_again, lost]]
+        {
+            assert!(replayed(&log).has(KEY));
+            assert!(!replayed(&log).has_unconfirmed(3));
+        }
+    }
+
+    #[test]
+    fn a_delete_from_before_a_comparison_is_unconfirmed_until_it_is_seen_again() {
+        let mut log = sync(&mut HeldIndex::default(), 1, true);
+        let mut index = replayed(&log);
+        index.on_comparing(2);
+        log.extend(index.on_unreadable(KEY));
+        assert_eq!(replayed(&log).unconfirmed(KEY, 2), ids("a"));
+
+        log.extend(sync(&mut index, 3, true));
+        assert!(!replayed(&log).has_unconfirmed(2));
+        assert_eq!(sync(&mut index, 4, true), []);
     }
 
     /// A mirror of one object, which its source loses and gets back.
     #[derive(Clone, Default)]
     struct Mirror {
         index: HeldIndex<u8>,
-        log: Vec<(CopyId, Option<HeldDelete>)>,
+        log: Vec<Logged>,
+        unix_ms: u64,
         is_lost: bool,
         /// The length of the log at the start of the running comparison.
         comparing_from: Option<usize>,
@@ -310,6 +426,9 @@ mod tests {
         listed: Option<(bool, bool)>,
         is_listed: bool,
         must_be_held: bool,
+        /// The start of the last complete comparison that could read the key.
+        checked_unix_ms: u64,
+        is_readable: bool,
     }
 
     impl Mirror {
@@ -318,51 +437,54 @@ mod tests {
             self.log.extend(self.index.on_seen(KEY, &view, look));
         }
 
-        fn replayed(&self) -> HeldIndex<u8> {
-            let mut index = HeldIndex::default();
-            self.log.iter().for_each(|(copy, delete)| index.replay(KEY, *copy, *delete));
-            index
-        }
-
         /// `None`: the step is not possible now.
         fn after(&self, step: u8) -> Option<Self> {
-            let mut next = self.clone();
+            let unix_ms = self.unix_ms + 1;
+            let mut next = Self { unix_ms, ..self.clone() };
             match step {
                 0 => next.is_lost = !self.is_lost,
                 // A sync that holds the delete, and one that fails.
                 1 | 2 => {
-                    next.see(self.is_lost, Look::Read { holds: &ids(if step == 1 { "a" } else { "" }) });
+                    next.see(self.is_lost, Look { unix_ms, holds: &ids(if step == 1 { "a" } else { "" }) });
                     next.must_be_held = self.is_lost && (step == 1 || self.must_be_held);
                     next.listed = self.listed.map(|(is_lost, _)| (is_lost, true));
                 }
                 3 => {
-                    next.index = self.replayed();
+                    next.index = replayed(&self.log);
+                    next.index.on_comparing(unix_ms);
                     next.comparing_from = Some(self.log.len());
                     next.listed = Some((self.is_lost, false));
                     next.is_listed = false;
                 }
                 4 => {
                     let (is_lost, was_read_since) = next.listed.take()?;
-                    next.see(is_lost, Look::Listed);
+                    next.see(is_lost, Look { unix_ms: self.index.comparing_unix_ms, holds: &[] });
                     next.must_be_held &= is_lost || was_read_since;
                     next.is_listed = true;
+                    next.is_readable = true;
                 }
                 5 => {
                     next.listed.take()?;
                     next.log.extend(next.index.on_unreadable(KEY));
                     next.is_listed = true;
+                    next.is_readable = false;
                 }
                 _ => {
                     next.log.drain(..next.comparing_from.take().filter(|_| self.is_listed)?);
                     next.index.on_compared();
+                    if self.is_readable {
+                        next.checked_unix_ms = self.index.comparing_unix_ms;
+                    }
                 }
             }
             Some(next)
         }
 
         fn explore(&self, steps: u32) {
-            assert_eq!(self.replayed().has(KEY), self.must_be_held);
+            let stored = replayed(&self.log);
+            assert_eq!(stored.has(KEY), self.must_be_held);
             assert_eq!(self.index.has(KEY), self.must_be_held);
+            assert!(!stored.has_unconfirmed(self.checked_unix_ms));
             if let Some(steps) = steps.checked_sub(1) {
                 (0..7).filter_map(|step| self.after(step)).for_each(|next| next.explore(steps));
             }

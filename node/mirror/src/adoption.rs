@@ -403,6 +403,8 @@ impl Adoption<'_> {
         if former_unix_ms.is_some() {
             ledger.update(|standing: &mut Standing| standing.former_unix_ms = former_unix_ms).await?;
         }
+        let old: Holds = ledger.read().await?;
+        let compared_unix_ms = if old.held.is_empty() { 0 } else { ledger.checked_unix_ms(&old).await? };
         let began_empty = !candidate.is_standby && candidate.obstacle.is_none();
         ledger
             .write(&Horizon { began_empty, config: self.settled_config(candidate), ..Horizon::default() })
@@ -410,11 +412,12 @@ impl Adoption<'_> {
         if !ledger.read::<Recent>().await?.0.is_empty() {
             ledger.write(&Recent::default()).await?;
         }
-        let old: Holds = ledger.read().await?;
         // A standby's held deletes stay until a comparison has replaced them.
         let first_page = if candidate.is_standby { old.held.start } else { old.held.end };
         if old != Holds::default() {
-            ledger.write(&Holds { held: first_page..old.held.end, ..Holds::default() }).await?;
+            ledger
+                .write(&Holds { held: first_page..old.held.end, compared_unix_ms, ..Holds::default() })
+                .await?;
             ledger.remove_pages::<Vec<Held>>(old.held.start..first_page).await?;
         }
         let request = MarkRequest { bucket: pair.to.clone(), ..Default::default() };

@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use holdfast_core::limit::{Limit, Period};
-use holdfast_core::mirror::Look;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -153,7 +152,7 @@ impl Bucket {
         let fenced_ms = run.now_ms();
         late_writes.fence().await?;
         *self.fenced_ms.lock() = fenced_ms;
-        let first_page = guard.on_comparing().await?;
+        let first_page = guard.on_comparing(progress).await?;
         let settings = migration.begin().await?;
         let rebuild = self.resume_rebuild(fenced_ms, mode).await?;
         let mut tally = Tally { rebuild, ..self.compare(mode).await? };
@@ -245,7 +244,7 @@ impl Bucket {
             if !key.starts_with(ROW) {
                 target_versions += sides.target.iter().filter(|copy| !copy.is_marker()).count() as u64;
             }
-            self.syncer.on_seen(&key, &sides, Look::Listed);
+            self.syncer.on_seen(&key, &sides, self.syncer.guard.listing());
             self.syncer.migration.on_listed(&key, &sides);
             unlisted.lock().remove(&key);
             let was_busy = busy.lock().remove(&key);

@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use futures_util::TryStreamExt as _;
 use holdfast_core::mirror::{
-    Circumstances, CopyId, DeleteBudget, Doomed, Evidence, HeldDelete, HeldIndex, Hold, KeyView, Likeness,
-    Look, Loss, Losses, Step,
+    Circumstances, DeleteBudget, Doomed, Evidence, HeldIndex, Hold, KeyView, Likeness, Logged, Look, Loss,
+    Losses, Step,
 };
 use holdfast_core::record::BODY_BYTES_MAX;
 use holdfast_core::site::{CURRENT, FOLDER, Releases};
 use node_settings::bucket_config::parse_bucket_config;
 use parking_lot::Mutex;
 
-use crate::error::{Error, Result};
-use crate::held::{Held, KeyHash, Log, key_hash, view_of};
+use crate::error::{Error, Kind, Result};
+use crate::held::{Held, KeyHash, Log, OpenLog, key_hash, view_of};
 use crate::item::{Item, ORIGIN};
-use crate::ledger::{Holds, Ledger, PAGE_ENTRIES_MAX};
+use crate::ledger::{ATTEMPTS_MAX, Holds, Ledger, PAGE_ENTRIES_MAX};
 use crate::progress::Progress;
 use crate::run::{Pair, Run, unix_ms};
 use crate::sharing::ROW;
@@ -40,6 +40,8 @@ struct State {
     unsaved: Vec<Held>,
     /// What the log holds, as of the last comparison's start and this mirror's entries since.
     held: HeldIndex<KeyHash>,
+    /// When the last comparison began, by the source's clock.
+    comparing_unix_ms: u64,
     /// The first page that was missing at the last comparison's start.
     first_gap: Option<u64>,
     /// The losses without evidence that the last verdict has allowed, and that are yet to be made.
@@ -206,6 +208,11 @@ impl Guard {
         Ok(())
     }
 
+    /// The look that the running comparison's listing gives.
+    pub(crate) fn listing(&self) -> Look<'static> {
+        Look { unix_ms: self.state.lock().comparing_unix_ms, holds: &[] }
+    }
+
     /// Confirms or ends the held deletes of a key.
     pub(crate) fn on_seen(&self, key: &str, sides: &Sides, look: Look<'_>) {
         if !self.state.lock().held.has(key_hash(key)) {
@@ -220,16 +227,16 @@ impl Guard {
         }
     }
 
-    /// Records the deletes of these versions for a promotion.
-    pub(crate) async fn hold(&self, key: &str, sides: &Sides, holds: &[CopyId]) -> Result<()> {
-        self.log(key, &view_of(sides), Look::Read { holds });
+    /// Records the deletes that the look holds, for a promotion.
+    pub(crate) async fn hold(&self, key: &str, sides: &Sides, look: Look<'_>) -> Result<()> {
+        self.log(key, &view_of(sides), look);
         let is_page_full = self.state.lock().unsaved.len() >= PAGE_ENTRIES_MAX;
         if is_page_full { self.save().await } else { Ok(()) }
     }
 
     /// The target has taken every step for this key, which ends its held deletes.
-    pub(crate) fn on_synced(&self, key: &str) {
-        self.log(key, &KeyView::default(), Look::Read { holds: &[] });
+    pub(crate) fn on_synced(&self, key: &str, look: Look<'_>) {
+        self.log(key, &KeyView::default(), look);
     }
 
     fn log(&self, key: &str, view: &KeyView, look: Look<'_>) {
@@ -241,10 +248,21 @@ impl Guard {
     /// Stores the budget and the held deletes. Concurrent calls share a write.
     pub(crate) async fn save(&self) -> Result<()> {
         let _alone = self.saving.lock().await;
+        for _ in 0..ATTEMPTS_MAX {
+            if self.try_save().await? {
+                return Ok(());
+            }
+        }
+        let cause = format!("another mirror keeps dropping the held deletes of bucket {}", self.pair.to);
+        Err(Kind::Unavailable.because(cause))
+    }
+
+    /// `false`: a page was written after another mirror has stopped waiting for it, so its entries are still unsaved.
+    async fn try_save(&self) -> Result<bool> {
         let spent = self.state.lock().spent;
         let pages = Vec::from_iter(self.state.lock().unsaved.chunks(PAGE_ENTRIES_MAX).map(<[Held]>::to_vec));
         if spent == 0 && pages.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         let count = pages.len() as u64;
         let change = |holds: &mut Holds| {
@@ -260,18 +278,27 @@ impl Guard {
         }
         for (number, page) in (first..).zip(pages) {
             self.ledger().write_page(number, &page).await?;
+            let holds: Holds = self.ledger().read().await?;
+            if number < holds.held.start {
+                self.ledger().remove_pages::<Vec<Held>>(number..number + 1).await?;
+            }
+            if number < holds.held.start.max(holds.awaited_from) {
+                return Ok(false);
+            }
             self.state.lock().unsaved.drain(..page.len());
         }
-        Ok(())
+        Ok(true)
     }
 
     /// A comparison begins. Answers the first page of the deletes that it will hold.
-    pub(crate) async fn on_comparing(&self) -> Result<u64> {
+    pub(crate) async fn on_comparing(&self, progress: &Progress) -> Result<u64> {
         let created = self.run.source.created(&self.pair.from).await.map_err(Error::at_source)?;
         self.save().await?;
         let _alone = self.saving.lock().await;
         if !self.run.options.dry_run {
-            self.reload().await?;
+            let began_unix_ms = self.reload(progress).await?;
+            let change = |holds: &mut Holds| holds.begun_unix_ms = holds.begun_unix_ms.max(began_unix_ms);
+            self.ledger().update(change).await?;
         }
         let mut state = self.state.lock();
         if state.created != created {
@@ -281,15 +308,23 @@ impl Guard {
         Ok(state.stored.held.end)
     }
 
-    /// Reads the stored state again, to which another mirror may have added. The caller keeps saves out.
-    async fn reload(&self) -> Result<()> {
-        let Log { holds, mut index, first_gap } = Log::read(self.ledger()).await?;
+    /// Reads the stored state again, to which another mirror may have added. The caller keeps saves out. Answers the time of
+    /// the comparison's start.
+    async fn reload(&self, progress: &Progress) -> Result<u64> {
+        let OpenLog { holds, mut replay, first_gap } = OpenLog::read(self.ledger()).await?;
         let mut state = self.state.lock();
-        state.unsaved.iter().for_each(|entry| entry.replay(&mut index));
+        state.unsaved.iter().for_each(|entry| entry.replay(&mut replay));
+        let mut index = replay.finish();
+        // The listing counts as later than every look so far, and as earlier than every read from now on.
+        let latest_unix_ms = index.latest_unix_ms().max(holds.compared_unix_ms).max(holds.begun_unix_ms + 1);
+        let began_unix_ms = progress.now_unix_ms(latest_unix_ms) + 1;
+        progress.now_unix_ms(began_unix_ms + 1);
+        index.on_comparing(began_unix_ms);
+        state.comparing_unix_ms = began_unix_ms;
         state.stored = holds;
         state.held = index;
         state.first_gap = first_gap;
-        Ok(())
+        Ok(began_unix_ms)
     }
 
     /// Decides on the losses that a comparison has left. `None`: the next one may make them.
@@ -317,14 +352,16 @@ impl Guard {
         self.state.lock().held.on_compared();
         self.save().await?;
         let _alone = self.saving.lock().await;
-        let before = self.state.lock().stored.clone();
+        let former_start = self.state.lock().stored.held.start;
         let created = self.state.lock().created.clone();
         // The losses of a key that has failed are not in the tally.
         let may_miss_losses = tally.has_gaps || tally.failed > 0 && !self.state.lock().held.is_empty();
         let is_settled = tally.losses.unproven == 0 && !may_miss_losses;
         // A failed key may have held deletes on a page that another mirror was about to write, and nothing has confirmed those.
         let gap = self.state.lock().first_gap.filter(|_| tally.failed > 0);
+        let began_unix_ms = self.state.lock().comparing_unix_ms;
         let change = |holds: &mut Holds| {
+            holds.compared_unix_ms = holds.compared_unix_ms.max(began_unix_ms);
             holds.held.start = holds.held.start.max(gap.unwrap_or(first_page));
             if gap.is_some() {
                 holds.awaited_from = holds.awaited_from.max(first_page);
@@ -336,13 +373,10 @@ impl Guard {
                 holds.created.clone_from(&created);
             }
         };
-        let mut after = before.clone();
-        change(&mut after);
-        if after != before {
-            let stored = self.ledger().update(change).await?;
-            self.state.lock().stored = stored;
-        }
-        self.ledger().remove_pages::<Vec<Held>>(before.held.start..after.held.start).await
+        let stored = self.ledger().update(change).await?;
+        let dropped = former_start..stored.held.start;
+        self.state.lock().stored = stored;
+        self.ledger().remove_pages::<Vec<Held>>(dropped).await
     }
 
     /// Why losses are held, and what allows them.
@@ -397,12 +431,8 @@ impl Guard {
 }
 
 impl State {
-    fn append(&mut self, key: &str, entries: Vec<(CopyId, Option<HeldDelete>)>) {
-        self.unsaved.extend(entries.into_iter().map(|(copy, delete)| Held {
-            key: key.to_owned(),
-            copy,
-            delete,
-        }));
+    fn append(&mut self, key: &str, entries: Vec<Logged>) {
+        self.unsaved.extend(entries.into_iter().map(|logged| Held::new(key, logged)));
     }
 
     /// Whether even a newer write may be from another history, and would replace the only copy of this one.

@@ -1,7 +1,7 @@
 //! The log of a bucket's held deletes, in pages at the target. [`HeldIndex`] decides what enters it.
 
 use holdfast_core::mirror::{
-    CopyId, CopyView, HeldDelete, HeldIndex, KeyView, Likeness, Removals, Step, Successor,
+    CopyId, CopyView, HeldDelete, HeldIndex, HeldReplay, KeyView, Likeness, Logged, Removals, Step, Successor,
 };
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,9 @@ pub(crate) type KeyHash = [u8; 16];
 pub(crate) struct Held {
     pub(crate) key: String,
     pub(crate) copy: CopyId,
+    /// When the look began that this entry is from.
+    #[serde(default)]
+    pub(crate) seen_unix_ms: u64,
     /// `None`: the delete is no longer held.
     pub(crate) delete: Option<HeldDelete>,
 }
@@ -27,8 +30,13 @@ impl Record for Vec<Held> {
 }
 
 impl Held {
-    pub(crate) fn replay(&self, index: &mut HeldIndex<KeyHash>) {
-        index.replay(key_hash(&self.key), self.copy, self.delete);
+    pub(crate) fn new(key: &str, Logged { copy, seen_unix_ms, delete }: Logged) -> Self {
+        Self { key: key.to_owned(), copy, seen_unix_ms, delete }
+    }
+
+    pub(crate) fn replay(&self, replay: &mut HeldReplay<KeyHash>) {
+        let Self { copy, seen_unix_ms, delete, .. } = *self;
+        replay.add(key_hash(&self.key), Logged { copy, seen_unix_ms, delete });
     }
 }
 
@@ -37,25 +45,38 @@ impl Held {
 pub(crate) struct Log {
     pub(crate) holds: Holds,
     pub(crate) index: HeldIndex<KeyHash>,
+}
+
+/// A [`Log`] to which a mirror can still add its unsaved entries.
+pub(crate) struct OpenLog {
+    pub(crate) holds: Holds,
+    pub(crate) replay: HeldReplay<KeyHash>,
     /// The first page that a mirror has reserved, and may still write.
     pub(crate) first_gap: Option<u64>,
 }
 
 impl Log {
     pub(crate) async fn read(ledger: Ledger<'_>) -> Result<Self> {
+        let OpenLog { holds, replay, .. } = OpenLog::read(ledger).await?;
+        Ok(Self { holds, index: replay.finish() })
+    }
+}
+
+impl OpenLog {
+    pub(crate) async fn read(ledger: Ledger<'_>) -> Result<Self> {
         for _ in 0..ATTEMPTS_MAX {
             let holds: Holds = ledger.read().await?;
-            let mut index = HeldIndex::default();
+            let mut replay = HeldReplay::default();
             let mut first_gap = None;
             for number in holds.held.clone() {
                 let page: Vec<Held> = ledger.read_page(number).await?;
-                page.iter().for_each(|held| held.replay(&mut index));
+                page.iter().for_each(|held| held.replay(&mut replay));
                 let is_awaited = page.is_empty() && number >= holds.awaited_from;
                 first_gap = first_gap.or(is_awaited.then_some(number));
             }
             // A page that a running mirror has dropped meanwhile reads as empty.
             if holds.held.is_empty() || ledger.read::<Holds>().await?.held.start == holds.held.start {
-                return Ok(Self { holds, index, first_gap });
+                return Ok(Self { holds, replay, first_gap });
             }
         }
         let cause = format!("a mirror keeps rewriting the held deletes of bucket {}: stop it", ledger.bucket);

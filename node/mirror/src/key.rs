@@ -71,6 +71,8 @@ pub(crate) struct Syncer {
 struct Attempt<'a> {
     key: &'a str,
     sides: &'a Sides,
+    /// How the mirror has come to see them.
+    look: Look<'a>,
     permit: &'a Arc<Permit>,
     mode: Mode,
     /// An interrupted upload may be continued.
@@ -96,7 +98,7 @@ impl Syncer {
         loop {
             // A listed object is read once more when it is copied.
             let permit = self.late_writes.permit();
-            let look = if listed.is_some() { Look::Listed } else { Look::Read { holds: &[] } };
+            let look = if listed.is_some() { self.guard.listing() } else { self.reading() };
             let mut sides = match listed.take() {
                 Some(sides) => sides,
                 None => Sides::read(&self.run, &self.pair, key).await?,
@@ -142,7 +144,8 @@ impl Syncer {
                 Some(takeover) => takeover.trace(key).await?,
                 None => None,
             };
-            let this = Attempt { key, sides: &sides, permit: &permit, mode, resumes: attempt == 1, trace };
+            let this =
+                Attempt { key, sides: &sides, look, permit: &permit, mode, resumes: attempt == 1, trace };
             let applied = self.apply(&this, &steps, &mut admitted).await;
             if has_certainly_failed(&applied) {
                 // The attempt's own error tells more. Without the refund, the limit is only stricter.
@@ -178,6 +181,11 @@ impl Syncer {
         }
     }
 
+    /// The look of a read that begins now.
+    fn reading(&self) -> Look<'static> {
+        Look { unix_ms: self.progress.now_unix_ms(0), holds: &[] }
+    }
+
     fn is_named(&self, key: &str) -> bool {
         self.run.options.more_keys.get(&self.pair.from).is_some_and(|keys| keys.contains(key))
     }
@@ -203,7 +211,7 @@ impl Syncer {
         steps: &[Step],
         admitted: &mut Option<Admitted>,
     ) -> Result<Option<Outcome>> {
-        let Attempt { key, sides, mode, .. } = *attempt;
+        let Attempt { key, sides, look, mode, .. } = *attempt;
         let done = if steps.is_empty() { Outcome::Equal } else { Outcome::Differed };
         // `None` after a step that may have changed the key's current version.
         let versions = &mut Some(sides.target.clone());
@@ -237,7 +245,7 @@ impl Syncer {
                 return Ok(None);
             }
             if !steps.is_empty() {
-                self.guard.on_synced(key);
+                self.guard.on_synced(key, look);
             }
             return Ok(Some(done));
         }
@@ -250,7 +258,7 @@ impl Syncer {
                 true => None,
                 false => Some(sides.reread_target(&self.run, &self.pair, key).await?),
             };
-            self.guard.hold(key, changed.as_ref().unwrap_or(sides), &deletes).await?;
+            self.guard.hold(key, changed.as_ref().unwrap_or(sides), Look { holds: &deletes, ..look }).await?;
         }
         let has_writes = guarded.iter().any(|step| sides.effect(*step).as_delete().is_none());
         Ok(Some(Outcome::Held { losses: weighed.losses, has_writes }))
@@ -327,7 +335,15 @@ impl Syncer {
     ) -> Result<bool> {
         self.progress.cover().await?;
         // An upload that it resumed might bring the corrupt file back.
-        let attempt = Attempt { key, sides, permit, mode: Mode::Copy, resumes: false, trace: None };
+        let attempt = Attempt {
+            key,
+            sides,
+            look: self.reading(),
+            permit,
+            mode: Mode::Copy,
+            resumes: false,
+            trace: None,
+        };
         let mut versions = Some(sides.target.clone());
         // An unreadable version may still have intact ranges, so even that is removed only in a rebuild.
         let first_removal = steps.iter().position(|step| matches!(step, Step::Remove { .. }));

@@ -75,6 +75,10 @@ pub(crate) struct Holds {
     pub(crate) held: Range<u64>,
     /// A page before this one that is still missing has outlasted a whole comparison, and is no longer awaited.
     pub(crate) awaited_from: u64,
+    /// The start of the latest comparison, by the source's clock. It rises with each, even if that clock has gone back.
+    pub(crate) begun_unix_ms: u64,
+    /// The start of the latest one that has listed every key.
+    pub(crate) compared_unix_ms: u64,
     /// The losses are held for lack of evidence.
     pub(crate) is_doubted: bool,
     /// The creation date of an S3 source's bucket.
@@ -217,6 +221,11 @@ impl Ledger<'_> {
     /// When the bucket last had every change of any source.
     pub(crate) async fn synced_unix_ms(self) -> Result<Option<u64>> {
         Ok(self.read::<Horizon>().await?.unix_ms.max(self.read::<Standing>().await?.former_unix_ms))
+    }
+
+    /// Before this time, a mirror has looked at every change of the source, whether or not it could copy it.
+    pub(crate) async fn checked_unix_ms(self, holds: &Holds) -> Result<u64> {
+        Ok(holds.compared_unix_ms.max(self.read::<Horizon>().await?.unix_ms.unwrap_or(0)))
     }
 
     async fn load<R: Record>(self, kind: &str) -> Result<(R, Note)> {

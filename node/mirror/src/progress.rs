@@ -41,6 +41,8 @@ struct State {
     /// As this run has last stored it.
     saves: u64,
     horizon: Horizon,
+    /// The latest time of the source that this run has used, or found at the target.
+    latest_unix_ms: u64,
     /// Everything that was read from the source, whether it has crossed or not.
     seen: Crossed,
     /// The writes that have crossed since the last save.
@@ -77,6 +79,7 @@ impl Progress {
             mark: past.standing.mark,
             saves: past.standing.saves,
             seen: past.horizon.crossed.clone(),
+            latest_unix_ms: past.horizon.unix_ms.unwrap_or(0),
             horizon: past.horizon,
             is_mark_due: true,
             ..State::default()
@@ -153,6 +156,13 @@ impl Progress {
         self.state.lock().horizon.unix_ms.map(|at| self.run.source_unix_ms().saturating_sub(at))
     }
 
+    /// The time by the source's clock, but never before `earliest_unix_ms`, an earlier answer or a sample.
+    pub(crate) fn now_unix_ms(&self, earliest_unix_ms: u64) -> u64 {
+        let latest = &mut self.state.lock().latest_unix_ms;
+        *latest = self.run.source_unix_ms().max(earliest_unix_ms).max(*latest);
+        *latest
+    }
+
     /// Whether a new horizon would differ in more than its time.
     pub(crate) fn has_news(&self) -> bool {
         let state = self.state.lock();
@@ -190,11 +200,12 @@ impl Progress {
     }
 
     pub(crate) async fn sample(&self) -> Result<Sample> {
-        let unix_ms = Some(self.ask(0).await?.unix_ms);
+        let unix_ms = self.ask(0).await?.unix_ms;
+        self.now_unix_ms(unix_ms);
         self.follow_config().await?;
         let state = self.state.lock();
         let horizon = Horizon {
-            unix_ms,
+            unix_ms: Some(unix_ms),
             crossed: state.seen.clone(),
             config: state.config.clone(),
             began_empty: state.horizon.began_empty,

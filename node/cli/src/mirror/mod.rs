@@ -62,7 +62,8 @@ pub struct MirrorCommand {
     /// or a link or grant was made, after its objects were last in sync
     #[arg(long)]
     loosen_settings: bool,
-    /// With --promote: accept that a key lacks versions, because a mirror was killed while it rebuilt its history
+    /// With --promote: accept that a key lacks versions, because a mirror was killed while it rebuilt its history. With
+    /// --held-deletes apply, also make the unconfirmed deletes
     #[arg(long, requires = "promote")]
     accept_loss: bool,
     /// Take over target buckets that have objects of their own, as in a failback, or follow a source that went back in time. What
