@@ -183,7 +183,12 @@ impl Syncer {
 
     /// The look of a read that begins now.
     fn reading(&self) -> Look<'static> {
-        Look { unix_ms: self.progress.now_unix_ms(0), holds: &[] }
+        // An S3 source has no clock that two mirrors share, so its reads are ordered by their comparisons alone.
+        let unix_ms = match self.run.source.is_cluster() {
+            true => self.progress.now_unix_ms(0),
+            false => self.guard.listing().unix_ms + 1,
+        };
+        Look { unix_ms, holds: &[] }
     }
 
     fn is_named(&self, key: &str) -> bool {
