@@ -286,8 +286,12 @@ for (const isPageLate of [false, true]) {
   });
 }
 
-for (const hasFailure of [false, true]) {
-  test(`a slow mirror's held delete is not applied after another has seen its object${hasFailure ? " and failed on a further key" : ""}`, async (t) => {
+for (const { circumstance, hasFailure, clock } of [
+  { circumstance: "and succeeded" },
+  { circumstance: "and failed on a further key", hasFailure: true },
+  { circumstance: "by a clock that is behind", clock: ["faketime", "--exclude-monotonic", "-m", "-f", "+300"] },
+]) {
+  test(`a slow mirror's held delete is not applied after another has seen its object ${circumstance}`, async (t) => {
     const { store, minio, site, inward } = await startSides(t);
     let choose = () => undefined;
     const mirror = inward("docs", await startProxy(site.scope, minio, (_method, key, query) => choose(key, query)));
@@ -306,8 +310,10 @@ for (const hasFailure of [false, true]) {
       assert.equal((await mirror.pass(hasFailure ? 1 : 0)).failures, hasFailure ? 1 : 0);
     };
     choose = (key) => key === "report" && (() => passMeanwhile().then(meanwhile.resolve, meanwhile.reject));
-    const [slow] = await Promise.all([mirror.pass(1, "--max-deletes=0"), meanwhile.promise]);
-    assert.equal(slow.held_deletes, 1);
+    const [program, ...args] = [...(clock ?? []), mirror.binary, "mirror", ...mirror.flags, "--max-deletes=0"];
+    const slow = site.scope.spawn("the slow mirror", program, args);
+    assert.equal(await slow.exited, 1, slow.stderr);
+    await meanwhile.promise;
 
     assert.match(await mirror.exits(4, "--promote"), /has 1 held deletes.*--accept-loss/);
     assert.match(await mirror.exits(4, ...APPLY), /docs\/report has an unconfirmed held delete.*run one pass/s);
@@ -338,6 +344,8 @@ test("a held delete from before another mirror's horizon needs --accept-loss", a
   await editNote(minio, "horizon", (horizon) => ({ ...horizon, unix_ms: Date.now() }));
 
   assert.match(await mirror.exits(4, ...APPLY), /1 held deletes of bucket docs are unconfirmed/);
+  const preview = await mirror.lines(0, ...APPLY, "--dry-run");
+  assert.deepEqual(preview.filter((line) => line.unconfirmed).map(({ key }) => key), ["report"]);
   await minio.s3.headObject(NAME);
   await mirror.exits(0, ...APPLY, "--accept-loss");
   await assert.rejects(minio.s3.headObject(NAME), { name: "NotFound" });

@@ -52,6 +52,8 @@ pub struct Change<'a> {
     pub modified_unix_ms: u64,
     /// A guard keeps it from happening.
     pub held: bool,
+    /// It is a held delete of a version that the source may have again.
+    pub unconfirmed: bool,
     /// It discards a change that only the target has.
     pub never_crossed: bool,
     /// It brings back a file or version that was deleted.
@@ -96,6 +98,7 @@ impl<'a> Change<'a> {
             size: item.size,
             modified_unix_ms: item.modified_unix_ms,
             held: false,
+            unconfirmed: false,
             never_crossed: false,
             returns: false,
             unlocks: false,

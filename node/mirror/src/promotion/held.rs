@@ -123,7 +123,8 @@ impl Promotion<'_> {
         let name = (bucket, *key);
         let versions = self.target.versions(name).await?;
         let ids = Vec::from_iter(versions.iter().map(copy_id));
-        let unconfirmed = ids.iter().filter(|id| unconfirmed.binary_search(id).is_ok()).count() as u64;
+        let is_unconfirmed = |id: &CopyId| unconfirmed.binary_search(id).is_ok();
+        let unconfirmed = ids.iter().filter(|id| is_unconfirmed(id)).count() as u64;
         if unconfirmed > 0 && self.held_deletes != Some(HeldDeletes::Drop) {
             self.observer.on_notice(&format!("{bucket}/{key} has an unconfirmed held delete"));
             // A running mirror has changed the log since the review.
@@ -165,6 +166,7 @@ impl Promotion<'_> {
             self.observer.on_change(&Change {
                 done: deletes,
                 held: self.held_deletes != Some(HeldDeletes::Apply),
+                unconfirmed: is_unconfirmed(&id),
                 returns: self.held_deletes == Some(HeldDeletes::Drop) && !stays_hidden,
                 unlocks: self.held_deletes != Some(HeldDeletes::Drop) && weakens_lock(copy, &Item::default()),
                 ..Change::new(Action::Delete, bucket, key, copy)
