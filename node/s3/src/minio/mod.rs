@@ -21,7 +21,7 @@ use s3s::{HttpResponse, S3Error, S3Result, s3_error};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::error::{convert, custom};
 use crate::gate::Whole;
@@ -40,6 +40,10 @@ const SEALED: [&str; 5] = [
 ];
 const START_WAIT_MAX: Duration = Duration::from_secs(10);
 const NO_BUCKET: Error = Error::new(Code::NotFound, "there is no such bucket");
+const CROWDED: Error = Error::new(
+    Code::Unavailable,
+    "too many encrypted admin calls are waiting, so this one changed nothing: send fewer at once",
+);
 
 pub(crate) struct Admin {
     api: Arc<ObjectApi>,
@@ -123,14 +127,16 @@ impl Admin {
             }
             _ => {
                 // First, so that only a caller with a right to the call can have a key derived.
-                let iam = self.api.iam(context)?;
+                self.api.iam(context)?;
                 let body = if SEALED.contains(&call) {
-                    &self.open(secret.to_owned(), request.body.clone()).await?
+                    &self.open(secret.to_owned(), request.body.clone(), context.deadline).await?
                 } else {
                     &request.body
                 };
+                // The wait for that key must not leave the change too little time to finish.
+                let context = &context.renewed();
                 let accounts = Accounts {
-                    iam,
+                    iam: self.api.iam(context)?,
                     parameters: &request.parameters,
                     body,
                     now_unix_ms: self.ambient.unix_ms(),
@@ -140,8 +146,8 @@ impl Admin {
         }
     }
 
-    async fn open(&self, secret: String, body: Vec<u8>) -> Result<Vec<u8>, Error> {
-        let turn = self.deriving.clone().lock_owned().await;
+    async fn open(&self, secret: String, body: Vec<u8>, deadline: Instant) -> Result<Vec<u8>, Error> {
+        let turn = timeout_at(deadline, self.deriving.clone().lock_owned()).await.map_err(|_| CROWDED)?;
         let opened = tokio::task::spawn_blocking(move || (envelope::open(&secret, &body), turn).0).await;
         opened
             .ok()
