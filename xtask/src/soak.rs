@@ -66,6 +66,7 @@ const RUST_TESTS: &[(Part, &str)] = &[
     (Part::Models, "coding::searches::soak::"),
     (Part::Models, "register::scenarios::a_refused_retry_stays_refused"),
     (Part::Models, "register::scenarios::a_restart_takes_a_new_term"),
+    (Part::Models, "store_crash_states::so_is_every_encrypted_one_and_none_shows_plaintext"),
     (Part::Seeds, "checks::differential::tests::and_does_so_on_other_histories"),
     (Part::Variants, "etcd_setup::an_exceeded_quota_shows_until_the_runbook_is_followed"),
     (Part::Variants, "etcd_setup::slow_dns_and_a_user_that_etcd_does_not_ask_for"),

@@ -20,6 +20,8 @@ use sim::{Mode, Random, isolate};
 const SEEDS_DIRECT: u64 = 256;
 const SEEDS_DIRECT_FULL: u64 = 1_000;
 const SEEDS_WIRE: u64 = 12;
+/// Only the [`TALLIED`] families need all of [`SEEDS_DIRECT`], to reach every call and refusal. The others stop here.
+const SEEDS_OF_SHARES: u64 = 128;
 /// The first ones, which include every family, run in two processes, and their traces are compared.
 const COMPARED: u64 = 16;
 /// Walks of shrinking with the correct product, the runs of each, and the edits from one run to the next.
@@ -56,14 +58,14 @@ fn sweep(seeds: impl Iterator<Item = u64> + Send, mode: Mode, name: &str) -> Sum
     sum
 }
 
-fn direct_seeds() -> Range<u64> {
-    0..if isolate::is_full() { SEEDS_DIRECT_FULL } else { SEEDS_DIRECT }
+fn direct_seeds(in_gate: u64) -> Range<u64> {
+    0..if isolate::is_full() { SEEDS_DIRECT_FULL } else { in_gate }
 }
 
 /// Runs the seeds of one of the [`TALLIED`] families.
 pub(crate) fn sweep_family(family: Family) -> Sum {
     assert!(TALLIED.contains(&family));
-    sweep(direct_seeds().filter(move |seed| Family::of(*seed) == family), Mode::Direct, "direct")
+    sweep(direct_seeds(SEEDS_DIRECT).filter(move |seed| Family::of(*seed) == family), Mode::Direct, "direct")
 }
 
 /// One test for each share of the seeds, so that none comes near the timeout that ends a hang.
@@ -72,7 +74,7 @@ macro_rules! shares {
         const SHARES: &[&str] = &[$(stringify!($name)),*];
         $(#[test]
         fn $name() {
-            let seeds = direct_seeds().filter(|seed| !TALLIED.contains(&Family::of(*seed)));
+            let seeds = direct_seeds(SEEDS_OF_SHARES).filter(|seed| !TALLIED.contains(&Family::of(*seed)));
             let own = seeds.zip(SHARES.iter().cycle()).filter(|(_, share)| **share == stringify!($name));
             sweep(own.map(|(seed, _)| seed), Mode::Direct, "direct");
         })*
