@@ -1,4 +1,4 @@
-# Runs the gate, as `.ci/run` does on any Debian machine.
+# Runs the gate, as `.ci/run` does on any Debian machine, and then the end-to-end tests that are too long for it.
 name: CI
 
 on:
@@ -20,7 +20,7 @@ env:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 150
     container:
       # xtask/prerequisites names Debian's packages: Ubuntu has its browsers only as snaps. The image brings rustup.
       image: rust:1.100-bookworm
@@ -40,3 +40,5 @@ jobs:
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - name: Run the gate
         run: HOME=/root .ci/run
+      - name: Run the extended tests
+        run: HOME=/root CARGO_INCREMENTAL=0 cargo xtask soak extended

@@ -157,7 +157,7 @@ fn plan(files: &[String]) -> Result<(Vec<Step>, Selection), String> {
         plan.steps.insert(Step::Page);
     }
     let packages = if plan.builds_all { Vec::new() } else { plan.crates.into_iter().collect() };
-    Ok((plan.steps.into_iter().collect(), Selection { packages, filter }))
+    Ok((plan.steps.into_iter().collect(), Selection { packages, filter, is_extended: true }))
 }
 
 #[derive(Default)]

@@ -17,7 +17,7 @@ pub(crate) struct TestArguments {
     /// Only these steps (each still needs what the steps before it have built)
     #[arg(value_enum)]
     steps: Vec<Step>,
-    /// Only the tests of the `suites` step whose name contains this
+    /// Only the tests of the `suites` step and of `soak extended` whose name contains this
     #[arg(long, value_name = "TEXT")]
     only: Option<String>,
     /// Then run `cargo xtask soak endurance`
@@ -61,6 +61,8 @@ pub(crate) struct Selection {
     pub(crate) packages: Vec<String>,
     /// A nextest filterset.
     pub(crate) filter: String,
+    /// The step `suites` also selects among the tests of `soak extended`.
+    pub(crate) is_extended: bool,
 }
 
 pub(crate) fn test(arguments: &TestArguments) -> Result<(), String> {
@@ -87,6 +89,7 @@ impl Selection {
         Self {
             packages: Vec::new(),
             filter: text.map_or("all()".to_owned(), |text| format!("test(~{text})")),
+            is_extended: text.is_some(),
         }
     }
 
@@ -158,6 +161,9 @@ impl Selection {
                 let mut docs = cargo(["doc", "--quiet", "--no-deps", "-p=holdfast", "-p=uniform-features"]);
                 run(docs.env("RUSTDOCFLAGS", "-D warnings"))?;
                 run(&mut self.cargo(["test", "--quiet", "--doc"]))
+            }
+            Step::Suites if self.is_extended => {
+                self.run_tests("default", &soak::extended_filter(), &[], cases)
             }
             Step::Suites => self.run_tests("default", &soak::gate_filter(), &[], cases),
         }

@@ -1,4 +1,4 @@
-//! The gate's seeds meet every kind of caller on every call, every procedure and every typed refusal. A check that no input reaches checks nothing.
+//! The first 256 seeds meet every kind of caller on every call, every procedure and every typed refusal. A check that no input reaches checks nothing.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -21,7 +21,7 @@ const SEEDS_DIRECT: u64 = 256;
 const SEEDS_DIRECT_FULL: u64 = 1_000;
 const SEEDS_WIRE: u64 = 12;
 /// Only the [`TALLIED`] families need all of [`SEEDS_DIRECT`], to reach every call and refusal. The others stop here.
-const SEEDS_OF_SHARES: u64 = 128;
+const SEEDS_OF_SHARES: u64 = 64;
 /// The first ones, which include every family, run in two processes, and their traces are compared.
 const COMPARED: u64 = 16;
 /// Walks of shrinking with the correct product, the runs of each, and the edits from one run to the next.
@@ -30,6 +30,8 @@ const STEPS: usize = 3;
 const EDITS_A_STEP: usize = 3;
 /// `everything_is_drawn` runs these families, each as a whole, and the shares run the others.
 const TALLIED: [Family; 4] = [Family::Api, Family::Procedures, Family::TwoSites, Family::Versions];
+/// The gate leaves the other tallies to `soak`, so its shares include their families.
+const TALLIED_IN_GATE: [Family; 2] = [Family::Api, Family::Procedures];
 /// The canary must be found within so many seeds.
 const CANARY_SEEDS: u64 = 16;
 
@@ -74,7 +76,8 @@ macro_rules! shares {
         const SHARES: &[&str] = &[$(stringify!($name)),*];
         $(#[test]
         fn $name() {
-            let seeds = direct_seeds(SEEDS_OF_SHARES).filter(|seed| !TALLIED.contains(&Family::of(*seed)));
+            let tallied: &[Family] = if isolate::is_full() { &TALLIED } else { &TALLIED_IN_GATE };
+            let seeds = direct_seeds(SEEDS_OF_SHARES).filter(|seed| !tallied.contains(&Family::of(*seed)));
             let own = seeds.zip(SHARES.iter().cycle()).filter(|(_, share)| **share == stringify!($name));
             sweep(own.map(|(seed, _)| seed), Mode::Direct, "direct");
         })*
