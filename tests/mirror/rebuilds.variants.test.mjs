@@ -302,7 +302,7 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
       overtaking = await mirror.exits(1);
     });
     await promotion.exits(0, "--promote", "--loosen-settings");
-    assert.match(overtaking, /kept\/key: .*a promotion of its bucket has begun/);
+    assert.match(overtaking, /a promotion of its bucket has begun/);
     assert.equal(await listing(target), before);
   });
 

@@ -114,13 +114,28 @@ for (const version of ["0.3.0", "0.4.0"]) {
     await a.put("docs/secret", "x");
 
     const isReleased = version === "0.3.0";
-    const slow = await overtaken(a, b, LAST_REQUEST, () => (isReleased ? released : mirror).pass());
+    const slow = await overtaken(a, b, LAST_REQUEST, () => (isReleased ? released.pass() : mirror.exits(1)));
     assert.match(await slow.exits(isReleased ? 0 : 4, "--promote"), /has brought later settings/);
-    if (!isReleased) await mirror.exits(0, "--promote");
+    if (!isReleased) {
+      await mirror.pass();
+      await mirror.exits(0, "--promote");
+    }
     assert.equal((await b.object("GET", "docs/secret")).text, "x");
     assert.equal(await anonymousStatus(b, "docs/secret"), 401);
   });
 }
+
+test("a link that a mirror of 0.3.0 brings during a promotion's last request is named", async (t) => {
+  const { a, b, released, mirror } = await startReleased(t);
+  await upgrade(b);
+  await mirror.pass();
+  const link = await a.json("share", "create", FILE);
+
+  const slow = await overtaken(a, b, LAST_REQUEST, () => released.pass());
+  const output = await slow.exits(4, "--promote");
+  assert.match(output, /was promoted, but/);
+  assert.ok(output.includes(link.id), output);
+});
 
 test("a backup from after a return to a snapshot of 0.3.0 does not reopen a bucket", async (t) => {
   const scope = Scope.of(t);

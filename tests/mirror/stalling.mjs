@@ -21,8 +21,9 @@ function countAnswers(bytes) {
   return count;
 }
 
-/** Holds up the first request that matches, until `deliver`, which waits for the site's answer. `resume` instead ends the stall. */
-export async function stallingAt(site, request) {
+/** Holds up the `first` request that matches, counted from 1, until `deliver`, which waits for the site's answer. `resume` instead ends the stall. */
+export async function stallingAt(site, request, first = 1) {
+  let matches = 0;
   const stalled = Promise.withResolvers();
   const held = [];
   let hasResumed = false;
@@ -37,7 +38,7 @@ export async function stallingAt(site, request) {
     });
     client.on("error", () => {});
     client.on("data", (chunk) => {
-      if (!isStalled && request.test(chunk.toString("latin1"))) {
+      if (!isStalled && request.test(chunk.toString("latin1")) && ++matches >= first) {
         isStalled = true;
         stalled.resolve({ node, chunk, answers: () => countAnswers(Buffer.concat(received)) });
       }

@@ -10,6 +10,7 @@ use holdfast_proto::v1::{ExportedSettings, MarkRequest, MirrorChange};
 use parking_lot::Mutex;
 
 use crate::bucket::Bucket;
+use crate::epochs::EpochRow;
 use crate::error::{Error, Kind, Result};
 use crate::guard::Guard;
 use crate::held::{Held, Log};
@@ -326,6 +327,7 @@ impl Adoption<'_> {
                 ledger.write(&Filled(Some(false))).await?;
                 if target.is_cluster() && ledger.read::<Rebuilding>().await?.promoting_unix_ms.is_some() {
                     ledger.update(|record: &mut Rebuilding| record.promoting_unix_ms = None).await?;
+                    EpochRow { target: &**target, bucket: &pair.to }.remove_mark().await?;
                 }
             }
             if candidate.past.is_none() || !candidate.is_standby && candidate.takeover.is_none() {

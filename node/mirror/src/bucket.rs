@@ -427,7 +427,11 @@ impl Bucket {
             } else if self.retries.lock().len() < RETRIES_MAX {
                 self.retries.lock().insert(key.to_owned());
             }
-            self.on_failure(&error.clone().about(format_args!("{}/{key}", self.syncer.pair.from)));
+            let name = match key.strip_prefix(ROW) {
+                Some(row) => row.to_owned(),
+                None => format!("{}/{key}", self.syncer.pair.from),
+            };
+            self.on_failure(&error.clone().about(name));
         }
         outcome
     }

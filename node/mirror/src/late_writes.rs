@@ -4,17 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use holdfast::{Condition, WriteEpoch};
+use holdfast::WriteEpoch;
 use holdfast_core::mirror::{Epoch, Fence, Tenure};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::batch::Batch;
-use crate::error::{Error, Kind, Result};
-use crate::ledger::ATTEMPTS_MAX;
+use crate::epochs::EpochRow;
+use crate::error::Result;
 use crate::run::{Run, unix_ms};
-use crate::store::{Note, Stamp};
+use crate::store::Stamp;
+
+const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// This run's epochs of one bucket. An S3 target has none.
 pub(crate) struct LateWrites {
@@ -59,7 +61,12 @@ impl LateWrites {
             self.has_fenced_another.store(has_another_joined(tenure, fence), Ordering::Relaxed);
             true
         };
-        self.raise_if(raises).await
+        loop {
+            let raised = self.raise_if(raises).await;
+            if raised.is_ok() || !self.run.options.follows || !self.wait_while_closed().await? {
+                return raised;
+            }
+        }
     }
 
     /// Fences only other mirrors, at the cost of one read if there are none.
@@ -110,6 +117,24 @@ impl LateWrites {
         Ok(())
     }
 
+    /// Answers whether a promotion had closed the bucket. The watch's keys wait as well: were the comparison to back off instead, new
+    /// files would cross long before the revocations that were refused meanwhile.
+    async fn wait_while_closed(&self) -> Result<bool> {
+        let _alone = self.in_force.lock().await;
+        if !self.row().is_closed().await? {
+            return Ok(false);
+        }
+        self.run.observer.on_failure(&format!("bucket {} waits for a promotion that has begun", self.bucket));
+        while self.row().is_closed().await? {
+            sleep(POLL_EVERY).await;
+        }
+        Ok(true)
+    }
+
+    fn row(&self) -> EpochRow<'_> {
+        EpochRow { target: &*self.run.target, bucket: &self.bucket }
+    }
+
     /// Takes on the minimum that another mirror has raised, unless this run has done so since the refusal.
     async fn join(&self, told: Epoch) -> Result<Epoch> {
         let _alone = self.in_force.lock().await;
@@ -119,23 +144,11 @@ impl LateWrites {
         Ok(self.tenure.lock().latest())
     }
 
-    /// Changes the fence by compare-and-swap, and answers whether `change` had a new one.
+    /// Changes the fence, and answers whether `change` had a new one.
     async fn update(&self, change: impl Fn(Fence) -> Option<Fence>) -> Result<bool> {
-        let target = &self.run.target;
-        let name = (&*self.bucket, Epoch::ROW);
-        for _ in 0..ATTEMPTS_MAX {
-            let absent = Note { condition: Condition::IfAbsent, ..Note::default() };
-            let note = target.read_note(name).await.map_err(Error::at_target)?.unwrap_or(absent);
-            let old = Fence::from_metadata(&note.metadata);
-            let Some(new) = change(old) else { return Ok(false) };
-            match target.write_note(name, Note { metadata: new.to_metadata(), ..note }).await {
-                Err(error) if error.kind == Kind::Changed => continue,
-                written => written.map_err(Error::at_target)?,
-            }
-            self.tenure.lock().on_stored(old, new);
-            return Ok(true);
-        }
-        Err(Kind::Unavailable.because("other mirrors keep raising its epoch").at_target())
+        let Some((old, new)) = self.row().update(change).await? else { return Ok(false) };
+        self.tenure.lock().on_stored(old, new);
+        Ok(true)
     }
 }
 

@@ -9,6 +9,7 @@ mod adoption;
 mod batch;
 mod bucket;
 mod cluster;
+mod epochs;
 mod error;
 mod guard;
 mod held;

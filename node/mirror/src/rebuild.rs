@@ -16,6 +16,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::epochs::{PROMOTION_HAS_BEGUN, may_be_promoting};
 use crate::error::{Error, Kind, Result};
 use crate::item::Item;
 use crate::key::Syncer;
@@ -29,8 +30,6 @@ use crate::store::{Name, Place};
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
 /// A rebuild without a heartbeat for this long was interrupted.
 pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(12);
-/// How long a promotion that has failed keeps rebuilds from beginning. It outlasts every attempt at its last request.
-const PROMOTION_MS_MAX: u64 = 2 * 60 * 1000;
 /// For what the mirror writes meanwhile, and has written since the nodes last reported their free space.
 const SPARE_BYTES: u64 = 256 << 20;
 
@@ -331,11 +330,8 @@ impl Rebuild {
 async fn record_begun(run: &Run, (bucket, key): Name<'_>) -> Result<u64> {
     let now_unix_ms = survey_target(&*run.target, String::new()).await?.now_unix_ms;
     let obstacle = |record: &Rebuilding| {
-        if record.promoting_unix_ms.is_some_and(|began| now_unix_ms < began + PROMOTION_MS_MAX) {
-            return Some(
-                "a promotion of its bucket has begun: if that has failed, try again in two minutes"
-                    .to_owned(),
-            );
+        if record.promoting_unix_ms.is_some_and(|began| may_be_promoting(began, now_unix_ms)) {
+            return Some(PROMOTION_HAS_BEGUN.to_owned());
         }
         let other = record.key.as_ref().filter(|other| *other != key)?;
         Some(format!("that of {bucket}/{other} is unfinished: the next pass completes that one first"))

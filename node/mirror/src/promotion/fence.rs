@@ -6,7 +6,8 @@ use holdfast_proto::v1::ImportSettingsRequest;
 use super::rebuilds::NewRebuilds;
 use super::sharing::Named;
 use super::{HeldDeletes, Promoted, Promotion, export_of};
-use crate::error::{Kind, Result};
+use crate::epochs::Closed;
+use crate::error::{Error, Kind, Result};
 use crate::ledger::Standing;
 use crate::run::survey_target;
 use crate::settings::Saved;
@@ -16,7 +17,7 @@ impl Promotion<'_> {
         &self,
         request: ImportSettingsRequest,
         buckets: &[String],
-        mut named: Named,
+        named: Named,
     ) -> Result<ImportedSettings> {
         for bucket in buckets {
             if self.held_deletes == Some(HeldDeletes::Apply) {
@@ -33,6 +34,22 @@ impl Promotion<'_> {
             return Err(Kind::Conflict
                 .because(format!("{} was not promoted, because {unfinished}", buckets.join(", "))));
         }
+        // No object, link or grant crosses from here on, so the last checks see all that the promotion turns on.
+        let closed = Closed::close(self.target, buckets).await?;
+        let done = self.check_and_import(request, buckets, named).await;
+        // After any other error, the import may still take effect.
+        if matches!(done, Ok(_) | Err(Error { kind: Kind::Conflict, .. })) {
+            closed.reopen().await;
+        }
+        done
+    }
+
+    async fn check_and_import(
+        &self,
+        request: ImportSettingsRequest,
+        buckets: &[String],
+        mut named: Named,
+    ) -> Result<ImportedSettings> {
         let source = source_of(&request);
         if !self.loosen_settings && self.has_late_sharing(source, buckets, &mut named).await? {
             return Err(Kind::Conflict.because(format!(
@@ -52,12 +69,8 @@ impl Promotion<'_> {
             self.observer.on_notice("waiting until no write of a mirror can be under way");
         }
         let mut done = self.import(request.clone()).await?;
-        let has_late_sharing = self.has_late_sharing(source, buckets, &mut named).await.map_err(|error| {
-            error.about(format_args!(
-                "{} was promoted, but its links and grants are unchecked",
-                buckets.join(", ")
-            ))
-        })?;
+        // A mirror of version 0.3.0 knows no epochs. An error here must not keep its settings from being merged.
+        let late_sharing = self.has_late_sharing(source, buckets, &mut named).await;
         // The nodes know only of exports that have changed their settings. A mirror of version 0.3.0 sends them none.
         if self.is_overtaken(&request).await? {
             let late = self.catch_up(source, buckets).await.map_err(|error| {
@@ -70,6 +83,12 @@ impl Promotion<'_> {
             done.items.retain(|item| late.iter().all(|later| later.name != item.name));
             done.items.extend(late);
         }
+        let has_late_sharing = late_sharing.map_err(|error| {
+            error.about(format_args!(
+                "{} was promoted, but its links and grants are unchecked",
+                buckets.join(", ")
+            ))
+        })?;
         if has_late_sharing && !self.loosen_settings {
             return Err(Kind::Conflict.because(format!(
                 "{} was promoted, but a running mirror has just brought links or grants that may be newer than the objects: check \

@@ -27,7 +27,7 @@ impl Promotion<'_> {
     ) -> Result<u64> {
         self.observer.on_notice(&match synced_unix_ms {
             Some(unix_ms) => format!(
-                "bucket {bucket} has every change of the source up to {}; later writes, deletes and revocations may be lost",
+                "bucket {bucket} has every change of the source up to {}; later writes, deletes, renames and revocations may be lost",
                 humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms))
             ),
             None => format!("it is unknown up to when bucket {bucket} has the source's changes"),
