@@ -26,7 +26,7 @@ async function start(t) {
 
 /** Ends a pass whose request is held up. */
 async function killAtStall(link, pass) {
-  await within(300_000, "the request is held up", link.stalled);
+  await within(300_000, "the request is held up", link.complete);
   pass.kill("SIGKILL");
   await pass.exited;
 }

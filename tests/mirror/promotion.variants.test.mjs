@@ -84,7 +84,7 @@ test("a link that was sent before a promotion, and arrives during its last reque
   // Unlike a read, the write has the link's metadata.
   const stall = await stallingAt(b, new RegExp(`${link.id}.*created`, "s"));
   const pass = new Mirror(a.scope, a, stall.side).spawn();
-  await within(300_000, "the link is held up", stall.stalled);
+  await within(300_000, "the link is held up", stall.complete);
   pass.kill("SIGKILL");
   await pass.exited;
   const slow = await overtaken(a, b, LAST_REQUEST, () => stall.deliver());
@@ -96,7 +96,7 @@ test("a link that was sent before a promotion, and arrives during its last reque
 async function killPromotion(a, b) {
   const stall = await stallingAt(b, LAST_REQUEST.text, LAST_REQUEST.count);
   const promotion = new Mirror(a.scope, a, stall.side).spawn("--promote");
-  await within(300_000, "the last request is held up", stall.stalled);
+  await within(300_000, "the last request is held up", stall.complete);
   promotion.kill("SIGKILL");
   await promotion.exited;
   return stall;

@@ -144,7 +144,7 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     const { source, target, mirror } = await repair(t);
     const link = await stallingAt(target, PURGE_OF_OLDEST);
     const pass = new Mirror(source.scope, source, link.side).spawn();
-    await within(300_000, "a purge is held up", link.stalled);
+    await within(300_000, "a purge is held up", link.complete);
     pass.kill("SIGKILL");
     await mirror.exits(0);
     await within(300_000, "the purge is answered", link.deliver());
