@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Scope } from "../harness/scope.mjs";
 import { assertFails, MIB } from "../harness/server.mjs";
 import { until, within } from "../harness/wait.mjs";
-import { LAST_REQUEST, overtaken } from "./overtaking.mjs";
+import { overtaken } from "./overtaking.mjs";
 import { altered, corrupt, history, Mirror, reversed, setBucket, startSites, versions } from "./sites.mjs";
 import { PURGE_OF_OLDEST, stallingAt } from "./stalling.mjs";
 
@@ -298,11 +298,13 @@ describe("a rebuilt history", { concurrency: 2 }, () => {
     await follower.stop();
     const before = await listing(target);
     let overtaking;
-    const promotion = await overtaken(source, target, LAST_REQUEST, async () => {
+    // Once the promotion has closed the bucket, a pass ends before it comes to the key.
+    const beforeClosing = { text: /epoch\/kept/, count: 1 };
+    const promotion = await overtaken(source, target, beforeClosing, async () => {
       overtaking = await mirror.exits(1);
     });
     await promotion.exits(0, "--promote", "--loosen-settings");
-    assert.match(overtaking, /a promotion of its bucket has begun/);
+    assert.match(overtaking, /kept\/key: .*a promotion of its bucket has begun/);
     assert.equal(await listing(target), before);
   });
 
